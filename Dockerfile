@@ -4,7 +4,7 @@
 # The context is a checkout or an installed package, which has a copy of this file in deploy/helm.
 # Works with the legacy builder too: no RUN --mount, COPY --chmod or heredocs.
 ARG DEBIAN=debian:trixie-slim
-ARG NODE=node:24-trixie-slim
+ARG NODE=node:26-trixie-slim
 
 FROM ${DEBIAN} AS etcd
 RUN groupadd --system --gid 998 etcd \
@@ -76,7 +76,7 @@ RUN mkdir -p /etc/postgresql-common/createcluster.d \
  && echo 'en_US.UTF-8 UTF-8' > /etc/locale.gen \
  && sh /usr/lib/tenure/containers/install-packages.sh \
       "postgresql-${POSTGRES}" pgbackrest pgbouncer etcd-server etcd-client haproxy \
-      ca-certificates curl locales nano openssl procps runit tini xz-utils zstd ${PACKAGES} \
+      ca-certificates curl libatomic1 locales nano openssl procps runit tini xz-utils zstd ${PACKAGES} \
  && install -d -o postgres -g postgres -m 2775 /run/postgresql \
  && install -d -o postgres -g postgres -m 0700 /var/lib/postgresql \
  && install -d -o postgres -g postgres -m 0750 /var/lib/pgbackrest

@@ -18,7 +18,7 @@ Release: 1
 Summary: PostgreSQL high availability with etcd, compatible with Patroni
 License: MIT AND Apache-2.0 AND BSD-3-Clause AND ISC
 AutoReqProv: no
-Requires: glibc >= 2.28, libgcc, libstdc++ >= 8, bash, coreutils, findutils, grep, openssl, util-linux
+Requires: glibc >= 2.28, libatomic, libgcc, libstdc++ >= 8, bash, coreutils, findutils, grep, openssl, util-linux
 Requires: perl-interpreter, perl(Config), perl(Fcntl), perl(POSIX), perl(Socket)
 Suggests: postgresql-server, etcd, haproxy, pgbackrest, pgbouncer, pgloader, bash-completion
 

@@ -16,7 +16,7 @@ for program in agent cli machine; do
   sed "s/'FOLDER'/'.'/" scripts/build/build.entry.mjs > "$folder/$program.js"
   sed "s/'FOLDER'/'${folder#dist/}'/" scripts/build/build.entry.mjs > "$folder/ready/$program.js"
 done
-BUILD_FOLDER=$folder node_modules/.bin/node node_modules/rolldown/bin/cli.mjs -c scripts/build/build.config.mjs --logLevel warn
+BUILD_FOLDER=$folder node_modules/.bin/node node_modules/rolldown/bin/cli.mjs -c scripts/build/build.config.mjs --logLevel warn > /dev/null
 node_modules/.bin/node scripts/build/client.mjs "$folder/client"
 # etcd3 looks for it beside the folder of its sources, which is lib now.
 mkdir "$folder/proto"
@@ -27,7 +27,7 @@ for old in dist/build-*; do
   grep -qsF "'${old#dist/}'" dist/*.js || find "$old" -prune -mmin +60 -exec rm -rf {} + 2> /dev/null || true
 done
 # Outside the build's folder, where a daemon that runs from the sources or from an earlier build finds it too.
-BUILD_FOLDER=$folder node_modules/.bin/node node_modules/rolldown/bin/cli.mjs -c scripts/build/build.dashboard.mjs --logLevel warn
+BUILD_FOLDER=$folder node_modules/.bin/node node_modules/rolldown/bin/cli.mjs -c scripts/build/build.dashboard.mjs --logLevel warn > /dev/null
 install -d dist/dashboard
 mv -f "$folder"/dashboard/* dist/dashboard/
 rmdir "$folder/dashboard"

@@ -9,7 +9,7 @@ const PIECE = Buffer.alloc(1024 * 1024);
 export function fill(folder: string): void {
   const file = openSync(join(folder, FILLER), 'w');
   try {
-    for (let piece = PIECE; freeBytes(folder) > 0; ) {
+    for (let piece = PIECE; freeBytes(folder) > 0;) {
       try {
         writeSync(file, piece);
       } catch (error) {

@@ -109,7 +109,7 @@ build_debian() {
 # base_images: sets $debian and $node, the two images from which ./Dockerfile starts, and $bases, which identifies them.
 base_images() {
   debian_image trixie
-  node=node:24-trixie-slim
+  node=node:26-trixie-slim
   bases="$(image_id "$debian") $(node_modules/node/bin/node -v)"
   [ -n "$own" ] || return 0
   node=tenure-test/node

@@ -57,6 +57,7 @@ stand_in_node() {
   cat > "$context/Dockerfile" << 'DOCKERFILE'
 ARG BASE
 FROM ${BASE}
+RUN apt-get update && apt-get install -y --no-install-recommends libatomic1 && rm -rf /var/lib/apt/lists/*
 COPY node /usr/local/bin/node
 COPY npm/node_modules/npm /usr/local/lib/node_modules/npm
 RUN ln -s ../lib/node_modules/npm/bin/npm-cli.js /usr/local/bin/npm

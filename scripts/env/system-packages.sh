@@ -27,6 +27,7 @@ missing() {
       vde-wirefilter) program=wirefilter ;;
       default-jdk-headless) program=javac ;;
       libpostgresql-jdbc-java) [ -e /usr/share/java/postgresql.jar ] || echo "$package"; continue ;;
+      libatomic1) /sbin/ldconfig -p | grep -q 'libatomic\.so\.1' || echo "$package"; continue ;;
       pg_cron)
         for version in $found; do [ -e "/usr/lib/postgresql/$version/lib/pg_cron.so" ] || echo "postgresql-$version-cron"; done
         continue ;;
@@ -57,6 +58,7 @@ why() {
     vde-switch | vde-wirefilter) echo "which give the links between those namespaces a delay" ;;
     iputils-ping) echo "ping, which measures that delay" ;;
     curl) echo "curl, with which tenure-vip checks the daemon" ;;
+    libatomic1) echo "a library that Node.js needs" ;;
     patroni) echo "Patroni, beside which a cluster is tested while it changes over" ;;
     python3-etcd) echo "what Patroni needs for etcd" ;;
     pgbackrest) echo "pgBackRest, with which WAL archiving and backups are tested" ;;

@@ -2,13 +2,7 @@
 import { isContainerMachine, isImage } from './container.ts';
 
 export type ServiceAction =
-  | 'start'
-  | 'stop'
-  | 'restart'
-  | 'reload'
-  | 'status'
-  | 'enable'
-  | 'kill -s CONT';
+  'start' | 'stop' | 'restart' | 'reload' | 'status' | 'enable' | 'kill -s CONT';
 
 /** `docker exec` already runs as the owner of all files. */
 export function sudo(command: string): string {

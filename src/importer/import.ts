@@ -12,6 +12,7 @@ import { Job, type Operator, printable } from './job.ts';
 import { finish, rollBack } from './logical/rollback.ts';
 import type { ImportRequest } from './request.ts';
 import { parseSourceUrl } from './source-url.ts';
+import { importSqlite } from './sqlite/from-sqlite.ts';
 import { Target } from './target.ts';
 
 export async function runImport(
@@ -75,8 +76,7 @@ async function importInto(
     `Target: database "${database}" at ${hostPort(host, port)}, PostgreSQL ${await admin.majorVersion()}`,
   );
   if (source !== null) await importPostgres(job, request, source, target);
-  // Node.js 22 prints a warning when node:sqlite is loaded.
-  else await (await import('./sqlite/from-sqlite.ts')).importSqlite(job, request, target);
+  else await importSqlite(job, request, target);
   if (request.dryRun) return job.say('The checks passed; nothing was changed');
   await job.step('Waiting for the replicas', () => target.replicated());
   job.say(

@@ -38,8 +38,6 @@ export interface Outcome {
 /** Why the receiver's settings cannot be used, or null. */
 export function settingsFault(settings: NotifySettings, receiver: Receiver): string | null {
   const { ca, proxy }: NotifySettings = receiver === 'command' ? {} : settings;
-  if (proxy && !process.allowedNodeEnvironmentFlags.has('--use-env-proxy'))
-    return 'notify-proxy needs Node.js 22.21, 24.5 or newer';
   return [settings[receiver], ca, proxy].find((one) => one?.known === false)?.why ?? null;
 }
 

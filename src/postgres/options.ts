@@ -23,8 +23,7 @@ export interface Credentials {
 
 /** Options of initdb and pg_basebackup as written in YAML: strings, or maps with one entry. */
 export type ToolOptions =
-  | readonly (string | Readonly<Record<string, unknown>>)[]
-  | Readonly<Record<string, unknown>>;
+  readonly (string | Readonly<Record<string, unknown>>)[] | Readonly<Record<string, unknown>>;
 
 /** A custom bootstrap or replica creation method. */
 export interface CustomMethod {

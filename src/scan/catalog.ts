@@ -71,7 +71,7 @@ const relations = (choice: string): string => `
 /** Yields the files of a database in portions, each with whole tables. Their names are left for {@link useOf}. */
 export async function* filesOf(server: Server, database: Database): AsyncGenerator<UsedFile[]> {
   const shared = database.hasShared ? '' : 'NOT relisshared AND';
-  for (let after = 0; ; ) {
+  for (let after = 0; ;) {
     const choice = `${shared} oid > ${after} ORDER BY oid LIMIT ${TABLES_PER_QUERY}`;
     const rows = await server.query(relations(choice), database.name);
     if (rows.length === 0) return;

@@ -301,7 +301,7 @@ async function copyFiles(folder: string, manifest: Manifest, mode: number, ask: 
   let rest: Buffer = Buffer.alloc(0);
   let checksum = 0;
   const fill = async (file: FileHandle, bytes: number): Promise<void> => {
-    for (let left = bytes; left > 0; ) {
+    for (let left = bytes; left > 0;) {
       if (rest.length === 0) rest = (await chunks.next()).value ?? rest;
       if (rest.length === 0) throw damaged;
       const piece = rest.subarray(0, left);

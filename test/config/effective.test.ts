@@ -222,7 +222,7 @@ describe('garbage in /config', () => {
     );
   });
 
-  it('never throws and never gives times that cannot be kept', () => {
+  it('never throws and never gives times that cannot be kept', async () => {
     const keys = [
       'ttl',
       'loop_wait',
@@ -233,7 +233,7 @@ describe('garbage in /config', () => {
       'standby_cluster',
       'slots',
     ];
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.dictionary(fc.constantFrom(...keys), anyJson),
         fc.boolean(),

@@ -32,7 +32,7 @@ it('does not end the program while it reads its configuration', async () => {
 
 it('does not end the script that looks for Node', () => {
   const node = join(folder, 'node');
-  const asked = 'kill -HUP $PPID; echo v24.0.0';
+  const asked = 'kill -HUP $PPID; echo v26.0.0';
   writeFileSync(node, `#!/bin/sh\nif [ "$1" = --version ]; then ${asked}; else echo started; fi\n`);
   chmodSync(node, 0o755);
   const { stdout, signal } = spawnSync(join(root, 'bin/tenure'), ['x.yml'], {

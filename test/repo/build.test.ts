@@ -68,10 +68,9 @@ it('says what to do in a checkout whose libraries are not installed', async () =
 });
 
 it.each([
-  ['v22.18.0', false],
-  ['v24.1.0', true],
-  ['v26.0.0', false],
-])('Node %s gets the options that V8 has in Node 24: %s', async (version, given) => {
+  ['v26.1.0', true],
+  ['v28.0.0', false],
+])('Node %s gets the options that V8 has in Node 26: %s', async (version, given) => {
   const node = join(checkout, `node-${version}`);
   const script = `#!/bin/sh\nif [ "$1" = --version ]; then echo ${version}; else echo "$@"; fi\n`;
   await writeFile(node, script, { mode: 0o755 });

@@ -18,7 +18,7 @@ export async function shrink(
     const { violations } = await simulate(candidate);
     return violations[0]?.kind === kind;
   };
-  for (let progress = true; progress && tries < MOST_TRIES; ) {
+  for (let progress = true; progress && tries < MOST_TRIES;) {
     progress = false;
     for (const candidate of smaller(best)) {
       if (tries >= MOST_TRIES) break;

@@ -34,12 +34,7 @@ export interface Machine {
 
 /** Moments that a fault at a random time would seldom hit. */
 export type TrapEvent =
-  | 'elected'
-  | 'permitted'
-  | 'starting'
-  | 'promoting'
-  | 'shut down'
-  | 'copying';
+  'elected' | 'permitted' | 'starting' | 'promoting' | 'shut down' | 'copying';
 
 /** Everything that checkers and the timeline want to know. */
 export interface Witness {

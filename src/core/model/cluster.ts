@@ -36,12 +36,7 @@ export type MemberState =
 
 /** The `role` in member keys and REST responses, spelled as in Patroni. */
 export type MemberRole =
-  | 'primary'
-  | 'replica'
-  | 'standby_leader'
-  | 'demoted'
-  | 'uninitialized'
-  | 'promoted';
+  'primary' | 'replica' | 'standby_leader' | 'demoted' | 'uninitialized' | 'promoted';
 
 /** The contents of the member key, `members/<name>`, which other daemons and tools read. */
 export interface MemberRecord {

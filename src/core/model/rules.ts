@@ -671,8 +671,7 @@ const UNLISTED = {
 type Sections = typeof RULES_BY_SUBJECT;
 
 export type RuleId =
-  | { [S in keyof Sections]: keyof Sections[S] }[keyof Sections]
-  | keyof typeof UNLISTED;
+  { [S in keyof Sections]: keyof Sections[S] }[keyof Sections] | keyof typeof UNLISTED;
 
 export const RULES: Readonly<Record<RuleId, RuleDeclaration>> = Object.assign(
   {},

@@ -202,7 +202,7 @@ export class HealthService {
     const { clock, status } = this.#options;
     const { signal } = this.#closed;
     this.#tracker = new Tracker(await this.#file.load());
-    for (let everyMs = QUICK_ROUND_MS; ; ) {
+    for (let everyMs = QUICK_ROUND_MS; ;) {
       // The members' rounds coincide, so that one query of each server answers them all.
       const leftMs = everyMs - ((clock.wall().getTime() + CHANGE_MS) % everyMs);
       await clock.wait(leftMs, this.#wake.signal);

@@ -28,7 +28,7 @@ export async function awaitAnswer<T>(
       (error: unknown): Answer<T> => ({ kind: 'failed', error }),
     )
     .finally(() => settled.abort('settled'));
-  for (let waitedMs = 0; waitedMs < limitMs; ) {
+  for (let waitedMs = 0; waitedMs < limitMs;) {
     const began = clock.now();
     await clock.wait(STEP_MS, settled.signal);
     if (!settled.signal.aborted) await setImmediate();

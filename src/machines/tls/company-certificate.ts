@@ -103,7 +103,7 @@ function privateKey(text: string): KeyObject {
 /** Ends with a self-signed certificate, because libpq trusts no other. Empty if `leaf` is one. */
 function issuersOf(leaf: X509Certificate, known: readonly X509Certificate[]): X509Certificate[] {
   const issuers: X509Certificate[] = [];
-  for (let last = leaf; !signs(last, last); ) {
+  for (let last = leaf; !signs(last, last);) {
     const candidates = known
       .filter((one) => signs(one, last))
       .sort((a, b) => b.validToDate.getTime() - a.validToDate.getTime());

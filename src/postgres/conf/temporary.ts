@@ -16,12 +16,7 @@ const FULL_DISK = {
 };
 
 type Switch =
-  | 'refuses'
-  | 'keepsWal'
-  | 'isDamaged'
-  | 'noloadbalance'
-  | 'sortsDifferently'
-  | 'checksIndexes';
+  'refuses' | 'keepsWal' | 'isDamaged' | 'noloadbalance' | 'sortsDifferently' | 'checksIndexes';
 
 export class TemporarySettings {
   /** A standby has the same parameters, so that they apply from the moment of its promotion. */

@@ -97,7 +97,7 @@ function beginning(end: number, segmentSize: number): number {
 
 function piecesOf(begin: number, end: number, segmentSize: number): readonly Piece[] {
   const pieces: Piece[] = [];
-  for (let from = begin; from < end; ) {
+  for (let from = begin; from < end;) {
     const offset = from % segmentSize;
     const length = Math.min(end - from, segmentSize - offset);
     pieces.push({ segment: segmentName(0, from, segmentSize).slice(8), offset, length });

@@ -32,7 +32,7 @@ export async function withinLimit<T>(
   what: string,
   work: Promise<T>,
 ): Promise<T> {
-  for (let waitedMs = 0; ; ) {
+  for (let waitedMs = 0; ;) {
     const limitMs = limit();
     try {
       return await within(clock, limitMs - waitedMs, what, work);

@@ -1,5 +1,5 @@
 /** The failover forecast: its reasons, and its agreement with the real leader race. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import { type Forecast, forecastFailover } from '../../../src/core/election/forecast.ts';
@@ -170,7 +170,7 @@ describe('the forecast and the real leader race', () => {
     return [];
   }
 
-  it('name the same contenders', () => {
+  it('name the same contenders', async () => {
     const outcomes = new Set<string>();
     const agree = fc.property(clusters, ({ standbys, settings, synchronous, requested }) => {
       const mode = settings.synchronousMode;
@@ -196,7 +196,7 @@ describe('the forecast and the real leader race', () => {
       expect(contenders).toEqual(race(cluster, settings, answers(false)));
       outcomes.add(`${mode} ${Math.min(2, contenders.length)}`);
     });
-    fc.assert(agree, { seed: 1, numRuns: 600 });
+    await fc.assert(agree, { seed: 1, numRuns: 600 });
     // No winner, one winner and a tie, in each mode.
     expect(outcomes.size).toBe(9);
   });

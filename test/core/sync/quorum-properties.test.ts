@@ -184,8 +184,8 @@ const scenario = fc.record({
 });
 
 describe('the guarantee, under any order of events', () => {
-  it('holds at every moment, also after failovers, and each name in priority mode holds everything', () => {
-    fc.assert(
+  it('holds at every moment, also after failovers, and each name in priority mode holds everything', async () => {
+    await fc.assert(
       fc.property(scenario, ({ quorumMode, events }) => {
         const model = new Model(quorumMode);
         for (const one of events) {
@@ -198,8 +198,8 @@ describe('the guarantee, under any order of events', () => {
     );
   });
 
-  it('reaches the wanted state once standbys flush and settings apply', () => {
-    fc.assert(
+  it('reaches the wanted state once standbys flush and settings apply', async () => {
+    await fc.assert(
       fc.property(scenario, ({ quorumMode, events }) => {
         const model = new Model(quorumMode);
         for (const one of events) model.happen(one);
@@ -216,8 +216,8 @@ describe('the guarantee, under any order of events', () => {
     );
   });
 
-  it('D40: never goes through an empty /sync between two that are not empty', () => {
-    fc.assert(
+  it('D40: never goes through an empty /sync between two that are not empty', async () => {
+    await fc.assert(
       fc.property(scenario, ({ quorumMode, events }) => {
         const model = new Model(quorumMode);
         for (const one of events) {
@@ -231,8 +231,8 @@ describe('the guarantee, under any order of events', () => {
     );
   });
 
-  it('never acknowledges under a requirement that breaks the guarantee', () => {
-    fc.assert(
+  it('never acknowledges under a requirement that breaks the guarantee', async () => {
+    await fc.assert(
       fc.property(scenario, ({ quorumMode, events }) => {
         const model = new Model(quorumMode);
         for (const one of events) {
@@ -246,9 +246,9 @@ describe('the guarantee, under any order of events', () => {
 });
 
 describe('synchronous_standby_names', () => {
-  it('is read as it was written', () => {
+  it('is read as it was written', async () => {
     const name = fc.constantFrom('n1', 'n-2', 'A.b', 'with "quotes"', 'ünï');
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uniqueArray(name, { minLength: 1 }), fc.boolean(), (names, quorumMode) => {
         // This applies in priority mode too, since an etcd restore can leave a quorum above 0.
         const count = Math.max(1, names.length - 1);

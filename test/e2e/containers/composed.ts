@@ -34,7 +34,7 @@ function composeCommand(): readonly string[] {
 /** Output of a container as Docker gives it: in pieces, each behind 8 bytes with its length. */
 function textOf(output: Buffer): string {
   const pieces: Buffer[] = [];
-  for (let at = 0; at + 8 <= output.length; ) {
+  for (let at = 0; at + 8 <= output.length;) {
     const end = at + 8 + output.readUInt32BE(at + 4);
     pieces.push(output.subarray(at + 8, end));
     at = end;

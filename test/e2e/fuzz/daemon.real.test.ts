@@ -53,7 +53,7 @@ test(`${wanted} requests and keys, with a healthy cluster after every ${BATCH}`,
   let understood = 0;
   for (let given = 0; given < wanted; given += BATCH) {
     const count = Math.min(BATCH, wanted - given);
-    const batch = fc.sample(inputs, { numRuns: count, seed: seed + given });
+    const batch = await fc.sample(inputs, { numRuns: count, seed: seed + given });
     const from = performance.now();
     try {
       const statuses = await survives(cluster, config, batch);

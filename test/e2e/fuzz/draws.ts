@@ -2,7 +2,7 @@
  * What tests draw at random. Each run draws the same, so that a run that fails says something about the change that it
  * tests: `TENURE_FUZZ=10000` asks for as many inputs of each kind, new ones each time.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 const wanted = Number(process.env.TENURE_FUZZ);
 const isLong = Number.isSafeInteger(wanted) && wanted > 0;

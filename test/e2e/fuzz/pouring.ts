@@ -141,9 +141,9 @@ export async function smallest<T>(
   endsAt: number,
 ): Promise<readonly T[]> {
   let best = failing;
-  for (let size = Math.ceil(best.length / 2); size >= 1; ) {
+  for (let size = Math.ceil(best.length / 2); size >= 1;) {
     let progress = false;
-    for (let at = 0; at < best.length && best.length > 1; ) {
+    for (let at = 0; at < best.length && best.length > 1;) {
       if (performance.now() > endsAt) return best;
       const tried = [...best.slice(0, at), ...best.slice(at + size)];
       if (tried.length > 0 && (await fails(tried))) {

@@ -48,8 +48,10 @@ const stored = fc.array(fc.tuple(fc.constantFrom(...names), contents), {
   maxLength: 4,
 });
 
-test('every situation has a decision and an answer', { timeout: 120_000 + runs(2000) * 20 }, () => {
-  fc.assert(
+test('every situation has a decision and an answer', {
+  timeout: 120_000 + runs(2000) * 20,
+}, async () => {
+  await fc.assert(
     fc.property(stored, fc.constantFrom(...SERVERS), fc.boolean(), (entries, postgres, leads) => {
       const cluster = viewOf({ ...HEALTHY, ...Object.fromEntries(entries) });
       const dynamic = cluster.config.kind === 'valid' ? cluster.config.values : null;
@@ -76,9 +78,9 @@ const MAY_BE_GARBAGE = names.filter(
 
 test('a primary whose lease is proven is neither stopped nor replaced', {
   timeout: 120_000 + runs(2000) * 20,
-}, () => {
+}, async () => {
   const entry = fc.tuple(fc.constantFrom(...MAY_BE_GARBAGE), contents);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(entry, { minLength: 1, maxLength: 6 }), (entries) => {
       const cluster = viewOf({ ...HEALTHY, ...Object.fromEntries(entries) });
       const decision = decide(given.leader({ cluster: given.known(cluster) }));

@@ -3,7 +3,7 @@ ARG BASE
 FROM ${BASE}
 RUN dpkg --add-architecture arm64 \
  && apt-get update \
- && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends libc6:arm64 libgcc-s1:arm64 libstdc++6:arm64 \
+ && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends libc6:arm64 libatomic1:arm64 libgcc-s1:arm64 libstdc++6:arm64 \
  && apt-get download qemu-user \
  && dpkg-deb --fsys-tarfile qemu-user_*.deb | tar -x ./usr/bin/qemu-aarch64 \
  && apt-get clean \

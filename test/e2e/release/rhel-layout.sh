@@ -37,7 +37,7 @@ Release: 1
 Summary: Stands in for the packages of RHEL 9
 License: MIT
 BuildArch: noarch
-Provides: system-release = 9, glibc = 2.34, libgcc, libstdc++ = 11, /bin/sh, bash, coreutils, findutils, grep, openssl, util-linux
+Provides: system-release = 9, glibc = 2.34, libatomic, libgcc, libstdc++ = 11, /bin/sh, bash, coreutils, findutils, grep, openssl, util-linux
 Provides: perl-interpreter, perl(Config), perl(Fcntl), perl(POSIX), perl(Socket)
 %description
 %files

@@ -1,5 +1,5 @@
 /** The invariants that membership.ts lists, from any state with up to three members on five machines. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import {
   type EtcdChange,
@@ -80,7 +80,7 @@ function settle(start: EtcdState): EtcdState {
   throw new Error('the changes do not end');
 }
 
-it('every change keeps the invariants', () => {
+it('every change keeps the invariants', async () => {
   const actions = new Set<string>();
   const property = fc.property(states, (state) => {
     const change = nextEtcdChange(state);
@@ -96,18 +96,18 @@ it('every change keeps the invariants', () => {
     if (state.removed.includes(address)) expect(action).toBe('remove');
     else expect(hasQuorum(next)).toBe(true);
   });
-  fc.assert(property, RUNS);
+  await fc.assert(property, RUNS);
   expect([...actions].sort()).toEqual(['abandon', 'add', 'lead', 'promote', 'remove']);
 });
 
-it('the changes end, and never at two voters', () => {
-  fc.assert(
+it('the changes end, and never at two voters', async () => {
+  await fc.assert(
     fc.property(states, (state) => votersOf(settle(state)).length !== 2),
     RUNS,
   );
 });
 
-it('running machines get the members that they should have', () => {
+it('running machines get the members that they should have', async () => {
   const property = fc.property(states, (state) => {
     fc.pre(
       state.machines.every(({ ready }) => ready) && state.members.every(({ healthy }) => healthy),
@@ -120,5 +120,5 @@ it('running machines get the members that they should have', () => {
       machines,
     );
   });
-  fc.assert(property, RUNS);
+  await fc.assert(property, RUNS);
 });

@@ -62,7 +62,7 @@ export class ModelMachine {
 
   /** A pool opens connections up to its size and its entry's limit, and evicts other roles' idle ones for that. */
   serve(): void {
-    for (let isOpening = true; isOpening; ) {
+    for (let isOpening = true; isOpening;) {
       isOpening = false;
       for (const pool of this.pools) {
         const { size = 0, limit = 0 } = this.limits.get(pool.database) ?? {};

@@ -20,7 +20,7 @@ function secondsUntilLossy(seed: number, loss: number, baseMs: number, limitMs: 
   const history = new PathHistory();
   const flight = (timeoutMs = 200): number =>
     random.chance(loss) ? timeoutMs + flight(2 * timeoutMs) : 0;
-  for (let now = 0; now < limitMs; ) {
+  for (let now = 0; now < limitMs;) {
     const ms = baseMs + flight() + flight();
     now += ms < 5000 ? probe(history, ms) : probe(history, 5000, 'silent');
     if (history.state.faultMs >= FAILING_MS) return now / 1000;

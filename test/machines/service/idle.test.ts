@@ -156,7 +156,7 @@ it("asks for etcd's position only after a write, and records it one call later",
   };
   const write = (change: Partial<typeof member>): void => {
     Object.assign(member, change);
-    for (const before = stampOf([wal]); stampOf([wal]) === before; ) appendFileSync(wal, '.');
+    for (const before = stampOf([wal]); stampOf([wal]) === before;) appendFileSync(wal, '.');
   };
   expect(await after(20)).toEqual({ index: 10, requests: 2, wakes: 1 });
   write({ index: 11, revision: 6 });

@@ -164,8 +164,8 @@ describe('postgresql.conf', () => {
 });
 
 describe('values', () => {
-  test('any text comes back from its quoted form, and stays in its line', () => {
-    fc.assert(
+  test('any text comes back from its quoted form, and stays in its line', async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: 'binary-ascii' }), (value) => {
         const quoted = quoteSetting(value);
         expect(quoted).not.toContain('\n');
@@ -174,9 +174,9 @@ describe('values', () => {
     );
   });
 
-  test('any text comes back from a line among others', () => {
+  test('any text comes back from a line among others', async () => {
     const text = fc.string().filter((value) => !value.includes('\r'));
-    fc.assert(
+    await fc.assert(
       fc.property(text, (value) => {
         const lines = `a = 'x'\n${settingLine('b', value)}\nc = 'y'`;
         expect(readSetting(lines, 'b')).toBe(value);

@@ -271,7 +271,7 @@ test('too many clients is a sign of life; a session that is kept still gets answ
   );
   await start(node);
   const clients: { end(): Promise<void> }[] = [];
-  for (let full = false; !full; ) {
+  for (let full = false; !full;) {
     await lab.sql(node).then(
       (client) => clients.push(client),
       () => {
@@ -294,7 +294,7 @@ test('applications cannot take the last connections: a newly started daemon can 
   await start(node);
   await lab.ask(node, 'CREATE ROLE app LOGIN');
   const clients: Client[] = [];
-  for (let full = false; !full; ) {
+  for (let full = false; !full;) {
     const client = new Client({
       port: node.port,
       host: '127.0.0.1',

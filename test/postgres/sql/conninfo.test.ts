@@ -76,9 +76,9 @@ test('tools get no secret on their command line', async () => {
   );
 });
 
-test('any values survive a round trip through a connection string', () => {
+test('any values survive a round trip through a connection string', async () => {
   const value = fc.string({ unit: 'binary-ascii' }).filter((text) => !text.includes('\0'));
-  fc.assert(
+  await fc.assert(
     fc.property(value, value, value, (user, host, name) => {
       const pairs = [
         ['user', user],
@@ -103,9 +103,9 @@ function readPgpass(entry: string): string[] {
   return fields;
 }
 
-test('any user and password survive a round trip through the password file', () => {
+test('any user and password survive a round trip through the password file', async () => {
   const value = fc.string({ unit: 'binary-ascii' });
-  fc.assert(
+  await fc.assert(
     fc.property(value, value, fc.constantFrom('h', '::1', 'a.b'), (username, password, host) => {
       const entry = pgpassEntry(host, 5432, { username, password });
       expect(readPgpass(entry)).toEqual([host, '5432', '*', username, password]);

@@ -46,7 +46,7 @@ async function serving(answer: (socket: Socket) => void, words = {}): Promise<Se
     let started = false;
     found.connections += 1;
     socket.on('error', () => undefined);
-    socket.on('data', (data) => {
+    socket.on('data', (data: Buffer) => {
       const type = data.toString('latin1', 0, 1);
       if (started && type === 'X') return;
       if (started) {
@@ -116,7 +116,7 @@ describe('a server without TLS', () => {
       const first = connections === 0;
       connections += 1;
       socket.on('error', () => undefined);
-      socket.on('data', (data) => {
+      socket.on('data', (data: Buffer) => {
         if (first) socket.destroy();
         else if (data.length === 8) socket.write('N');
         else socket.write(WELCOME);

@@ -54,11 +54,11 @@ describe('positions', () => {
     return position;
   }
 
-  test('any record ends where counting its bytes ends', () => {
+  test('any record ends where counting its bytes ends', async () => {
     const start = fc
       .tuple(fc.integer({ min: 0, max: 4095 }), fc.integer({ min: 5, max: 1023 }))
       .map(([page, slot]) => page * PAGE + slot * 8);
-    fc.assert(
+    await fc.assert(
       fc.property(start, fc.integer({ min: 24, max: 40_000 }), (from, length) => {
         expect(recordEnd(from, length, SEGMENT)).toBe(slowEnd(from, length));
       }),
@@ -107,14 +107,14 @@ describe('histories', () => {
     expect(() => parseHistory('2\t0/1\tx\n1\t0/2\ty')).toThrow('goes back');
   });
 
-  test('any ancestry comes back', () => {
+  test('any ancestry comes back', async () => {
     const entry = fc.record({
       timeline: fc.integer({ min: 1, max: 1000 }),
       switchLsn: fc.maxSafeNat(),
       reason: fc.constantFrom('no recovery target specified', ''),
     });
     const ancestry = fc.uniqueArray(entry, { selector: ({ timeline }) => timeline });
-    fc.assert(
+    await fc.assert(
       fc.property(ancestry, (entries) => {
         entries.sort((a, b) => a.timeline - b.timeline);
         expect(parseHistory(formatHistory(entries))).toEqual(entries);

@@ -93,7 +93,7 @@ export class Replay {
     if (this.paused || conflict) return;
     const behindMs = Math.max(lagMs, server.state === 'promoting' ? 0 : delayMs);
     const due = this.#world.scheduler.now - behindMs;
-    for (let next = wal.records[last.depth + 1]; next !== undefined && next.at <= due; ) {
+    for (let next = wal.records[last.depth + 1]; next !== undefined && next.at <= due;) {
       this.#last = next;
       next = wal.records[next.depth + 1];
     }

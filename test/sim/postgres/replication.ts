@@ -139,7 +139,7 @@ export class Replication {
     // A standby sends what it has received since its start, and otherwise what it has replayed.
     const restarted = source.inRecovery && source.replication.received === null;
     const sent = restarted ? source.replay.position.end : from.disk.wal.end;
-    for (let next = theirs[wal.records.length]; next !== undefined; ) {
+    for (let next = theirs[wal.records.length]; next !== undefined;) {
       if (next.at > until || next.end > sent) break;
       wal.records.push(next);
       next = theirs[wal.records.length];

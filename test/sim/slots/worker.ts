@@ -84,7 +84,7 @@ export class SimSlotWorker {
 
   async #run(): Promise<void> {
     this.#running = true;
-    for (let quickRounds = 0; this.#next !== null; ) {
+    for (let quickRounds = 0; this.#next !== null;) {
       const task = this.#next;
       this.#next = null;
       const pending = await this.#round(task);

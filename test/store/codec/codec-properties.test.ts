@@ -44,9 +44,9 @@ describe('properties', () => {
   const bytes = fc.uint8Array({ maxLength: 200 }).map((array) => Buffer.from(array).toString());
   const anything = fc.oneof(bytes, fc.json(), fc.string({ unit: 'grapheme' }));
 
-  test('decoding never throws for any value in any key', { timeout: 60_000 }, () => {
+  test('decoding never throws for any value in any key', { timeout: 60_000 }, async () => {
     const entry = fc.tuple(fc.constantFrom(...names), anything);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(entry, { maxLength: 12 }), (entries) => {
         const view = viewOf(new Map(entries));
         expect(Object.isFrozen(view)).toBe(true);
@@ -55,13 +55,13 @@ describe('properties', () => {
     );
   });
 
-  test('decoding never throws for fields of the wrong type', { timeout: 60_000 }, () => {
+  test('decoding never throws for fields of the wrong type', { timeout: 60_000 }, async () => {
     const fieldNames = ['state', 'tags', 'tenure', 'xlog_location', 'optime', 'slots', 'leader'];
     const fields = fc.dictionary(
       fc.constantFrom(...fieldNames, 'member', 'quorum'),
       fc.jsonValue(),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.constantFrom(...names), fields, (key, value) => {
         viewOf(new Map([[key, JSON.stringify(value)]]));
       }),
@@ -81,10 +81,10 @@ describe('properties', () => {
   const lsn = fc.nat({ max: Number.MAX_SAFE_INTEGER });
   const timeline = fc.integer({ min: 1, max: 0x7fff_ffff });
 
-  test('status', () => {
+  test('status', async () => {
     const slots = fc.dictionary(fc.string(), lsn);
     const status = fc.record({ optime: lsn, slots, retainSlots: fc.array(fc.string()) });
-    fc.assert(
+    await fc.assert(
       fc.property(status, (value) => {
         const decoded = decodeStatus(encodeStatus(value), undefined, ignore, ignore);
         expect(JSON.stringify(decoded)).toBe(JSON.stringify(value));
@@ -92,7 +92,7 @@ describe('properties', () => {
     );
   });
 
-  test('history', () => {
+  test('history', async () => {
     const row = fc.record({
       timeline,
       switchLsn: lsn,
@@ -103,14 +103,14 @@ describe('properties', () => {
     const entry: fc.Arbitrary<HistoryEntry> = fc
       .tuple(row, fc.oneof(fc.constant({}), timed, led))
       .map(([base, more]) => ({ ...base, ...more }));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(entry), (value) => {
         expect(decodeHistory(encodeHistory(value), ignore)).toEqual(value);
       }),
     );
   });
 
-  test('failover request, reservations and switchover marker', () => {
+  test('failover request, reservations and switchover marker', async () => {
     const name = fc.string({ minLength: 1 });
     const maybe = fc.option(name);
     const handover = fc.record({
@@ -120,7 +120,7 @@ describe('properties', () => {
       candidate: maybe,
     });
     const claim = fc.tuple(timeline, name);
-    fc.assert(
+    await fc.assert(
       fc.property(
         name,
         maybe,
@@ -158,7 +158,7 @@ describe('properties', () => {
     expect(decoded?.claims).toEqual(claims.slice(-50));
   });
 
-  test('members', () => {
+  test('members', async () => {
     const member = fc.record({
       connUrl: fc.option(fc.string()),
       apiUrl: fc.option(fc.string()),
@@ -178,7 +178,7 @@ describe('properties', () => {
       pause: fc.boolean(),
       tenure: fc.option(fc.record({ version: fc.string(), incarnation: fc.option(fc.string()) })),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(member, (value) => {
         const decoded = decodeMember(encodeMember(value), ignore);
         expect(JSON.stringify(decoded)).toBe(JSON.stringify(value));

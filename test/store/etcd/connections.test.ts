@@ -1,7 +1,11 @@
 /** Counts the connections that a client opens, because each one is costly on a busy etcd. */
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { createServer as createHttpServer } from 'node:http';
-import { createServer as createCallServer, createSecureServer } from 'node:http2';
+import {
+  createServer as createCallServer,
+  createSecureServer,
+  type ServerHttp2Stream,
+} from 'node:http2';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -36,7 +40,7 @@ test('keys, leases and the watch share one TLS connection', async () => {
   server.on('session', () => {
     connections += 1;
   });
-  server.on('stream', (stream, headers) => {
+  server.on('stream', (stream: ServerHttp2Stream, headers) => {
     asked.push(String(headers[':path']).replace(/.*\//, ''));
     stream.respond(UNIMPLEMENTED, { endStream: true });
   });
@@ -60,7 +64,7 @@ test('keys, leases and the watch share one TLS connection', async () => {
 /** A fake etcd that accepts every login and implements nothing else. */
 async function withLogins(use: (endpoint: Endpoint, sockets: readonly Way[]) => Promise<void>) {
   const calls = createCallServer();
-  calls.on('stream', (stream, headers) => {
+  calls.on('stream', (stream: ServerHttp2Stream, headers) => {
     if (headers[':path'] !== '/etcdserverpb.Auth/Authenticate') {
       stream.respond(UNIMPLEMENTED, { endStream: true });
       return;

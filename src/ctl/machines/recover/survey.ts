@@ -123,7 +123,7 @@ export async function survey(machine: Machine, moves: Moves): Promise<Answer[]> 
     ...(registryOf(machine.scope, keys?.values ?? {})?.machines.map(({ address }) => address) ??
       []),
   ];
-  for (let known = [...moves.map(({ address }) => address), ...knownTo(own)]; known.length > 0; ) {
+  for (let known = [...moves.map(({ address }) => address), ...knownTo(own)]; known.length > 0;) {
     const fresh = [...new Set(known)].filter((address) => !asked.has(address));
     for (const address of fresh) asked.add(address);
     const more = await Promise.all(
