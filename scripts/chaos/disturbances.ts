@@ -19,7 +19,7 @@ export const DEMOTING_RULES: readonly string[] = [
   'campaign.stale-primary',
   'lead.foreign-lease',
   'lead.hung',
-  'lead.ailing',
+  'lead.degraded',
   'lead.unreadable',
   'lead.stuck',
   'lead.promote-failed',

@@ -6,8 +6,8 @@
 import { repairStandby, withoutDamagedSource } from './damage/repair.ts';
 import { leaveDamagedPrimary } from './damage/switchover.ts';
 import { leaderRaceRules } from './election/race.ts';
-import { leaveAilingPrimary } from './leader/ailing-primary.ts';
 import { crashLoopRules, leavesAfterCrashes } from './leader/crashes.ts';
+import { leaveDegradedPrimary } from './leader/degraded-primary.ts';
 import { leaderRules } from './leader/leading.ts';
 import { pendingPromotionRules } from './leader/pending-promotion.ts';
 import { withAbandonedSenders } from './leader/stale-walsenders.ts';
@@ -69,7 +69,7 @@ const rules: readonly Rule[] = [
   ...only(inStandbyCluster, clusterDemotionRules),
   ...switchoverRules,
   leaveDamagedPrimary,
-  leaveAilingPrimary,
+  leaveDegradedPrimary,
   repairStandby,
   ...only(inStandbyCluster, standbyLeaderRules),
   unknownConfig,

@@ -1,7 +1,7 @@
 /** The cluster's state and the list of its problems. Pure. */
 
-import { AILMENT_TEXTS } from '../core/model/ailment.ts';
 import { HAS_DAMAGED_DATA, isDamaged } from '../core/model/damage.ts';
+import { DEGRADATION_TEXTS } from '../core/model/degradation.ts';
 import { waitsForDelay } from '../core/model/delayed-standby.ts';
 import { describePromotionObstacle } from '../core/model/promotion-obstacle.ts';
 import {
@@ -55,7 +55,7 @@ export function assess(
   const problems = [
     ...clusterProblems(collected, status),
     ...standbyClusterProblems(collected),
-    ...ailmentProblems(collected),
+    ...degradationProblems(collected),
     ...status.members.flatMap((member) =>
       [...memberProblems(collected, member)].map(
         ([kind, text]): Problem => [kind, text, member.name],
@@ -113,19 +113,19 @@ function* standbyClusterProblems(collected: Collected): Generator<Problem> {
     yield ['failover.no-remote-stream', `${name}: ${NO_REMOTE_STREAM}`, name];
 }
 
-/** A leader that still has its ailment has found no better member, or has not moved yet. */
-function* ailmentProblems({ snapshot: { cluster } }: Collected): Generator<Problem> {
+/** A leader that still has its degradation has found no better member, or has not moved yet. */
+function* degradationProblems({ snapshot: { cluster } }: Collected): Generator<Problem> {
   for (const { name, tenure } of cluster?.members ?? []) {
-    const { ailment, followsRole, flapping } = tenure ?? {};
+    const { degradation, followsRole, flapping } = tenure ?? {};
     if (flapping?.length)
       yield [
         'failover.flapping-link',
         `${name} keeps losing and regaining its link to ${flapping.join(' and ')}`,
         name,
       ];
-    if (ailment === undefined || name !== cluster?.leader?.name) continue;
-    const text = `the leader ${name} ${AILMENT_TEXTS[ailment]}`;
-    const earlier = cluster.members.filter((one) => one.tenure?.gaveWay === ailment);
+    if (degradation === undefined || name !== cluster?.leader?.name) continue;
+    const text = `the leader ${name} ${DEGRADATION_TEXTS[degradation]}`;
+    const earlier = cluster.members.filter((one) => one.tenure?.gaveWay === degradation);
     const names = earlier.map((one) => one.name).join(' and ');
     yield followsRole
       ? [
@@ -133,7 +133,7 @@ function* ailmentProblems({ snapshot: { cluster } }: Collected): Generator<Probl
           `${text}; the fault follows the role, because ${names} had it as the primary too`,
           name,
         ]
-      : ['failover.ailing-primary', text, name];
+      : ['failover.degraded-primary', text, name];
   }
 }
 

@@ -35,7 +35,7 @@ export type FaultId =
   | 'failover.member-down'
   | 'failover.no-member-key'
   | 'failover.not-promotable'
-  | 'failover.ailing-primary'
+  | 'failover.degraded-primary'
   | 'failover.fault-follows-role'
   | 'failover.flapping-link'
   | 'failover.not-streaming'

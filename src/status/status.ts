@@ -8,9 +8,9 @@ import type { Measures } from '../base/measures.ts';
 import { PATRONI_PROTOCOL_VERSION, TENURE_VERSION } from '../base/version.ts';
 import { type EtcdResetMemory, NO_ETCD_RESET } from '../core/dcs-reset/detection.ts';
 import { promotionObstacle } from '../core/election/own-obstacle.ts';
-import { ailmentToLeaveFor } from '../core/leader/ailing-primary.ts';
-import { ailmentReport } from '../core/leader/ailments.ts';
 import { hadCrashLoop } from '../core/leader/crashes.ts';
+import { degradationReport } from '../core/leader/degradations.ts';
+import { degradationToLeaveFor } from '../core/leader/degraded-primary.ts';
 import { mayTakeWrites } from '../core/leader/pending-promotion.ts';
 import {
   type LastServerAnswer,
@@ -18,11 +18,11 @@ import {
   rememberServerAnswer,
 } from '../core/memory/last-answer.ts';
 import { unverifiedMs, walEndObstacle } from '../core/memory/verified-wal.ts';
-import type { Pace } from '../core/model/ailment.ts';
 import { isOutdated } from '../core/model/binaries.ts';
 import { PRIMARY_COLLATIONS } from '../core/model/collations.ts';
 import type { DamageReport } from '../core/model/damage.ts';
 import type { PeerReport } from '../core/model/dcs-records.ts';
+import type { Pace } from '../core/model/degradation.ts';
 import { isEnding, type MemberFacts, memberRole, memberState } from '../core/model/member-state.ts';
 import type { Memory } from '../core/model/memory.ts';
 import type {
@@ -384,7 +384,7 @@ export class Status implements StatusSource {
       memory,
       postgres: { ...seen, pace },
     };
-    return ailmentToLeaveFor(local, cluster)?.cause === 'starved'
+    return degradationToLeaveFor(local, cluster)?.cause === 'starved'
       ? pace.starved.cpuWaitMs
       : undefined;
   }
@@ -604,7 +604,7 @@ export class Status implements StatusSource {
       ...(unusable && { unusable }),
       ...(this.#awaited && { awaited: this.#awaited }),
       ...(binaries && isOutdated(binaries) && { outdated: binaries }),
-      ...(postgres && memory && ailmentReport({ ...now, postgres, memory }, now.cluster)),
+      ...(postgres && memory && degradationReport({ ...now, postgres, memory }, now.cluster)),
       ...this.damageReport,
       incarnation: now.postgres?.incarnation ?? null,
       ...(this.#memory !== null && hadCrashLoop(this.#memory, now.now) && { crashLoop: true }),

@@ -8,7 +8,7 @@ import { RULES } from '../../src/core/model/rules.ts';
 import { primaryCases, repairCases, sourceCases } from './damage/cases.ts';
 import { cases as fastForwardCases } from './election/fast-forward-cases.ts';
 import { unpromotableCases } from './election/unpromotable-cases.ts';
-import { ailingCases } from './leader/ailing-cases.ts';
+import { degradedCases } from './leader/degraded-cases.ts';
 import * as given from './observations.ts';
 import { servers } from './servers.ts';
 import { all } from './situations.ts';
@@ -86,7 +86,7 @@ function* situations(): Generator<Observation> {
     ...takeoverCases,
     ...fastForwardCases,
     ...unpromotableCases,
-    ...ailingCases,
+    ...degradedCases,
   ].map(({ observation }) => observation);
 }
 

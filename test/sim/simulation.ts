@@ -190,7 +190,7 @@ export class Simulation {
     if (now > this.#deadline + strandedMs && this.#healedAt === null) {
       this.#checks.violate(
         'liveness',
-        `not recovered by ${Math.round(now)} ms: ${this.#wellness.ailments()}`,
+        `not recovered by ${Math.round(now)} ms: ${this.#wellness.degradations()}`,
       );
       return true;
     }
@@ -276,7 +276,7 @@ export class Simulation {
 
   #watchHealth(): void {
     this.#operate();
-    this.#wellLooks = this.#wellness.ailments() === '' ? this.#wellLooks + 1 : 0;
+    this.#wellLooks = this.#wellness.degradations() === '' ? this.#wellLooks + 1 : 0;
     if (this.#wellLooks >= LOOKS) {
       this.#healedAt ??= this.#world.scheduler.now;
       return;

@@ -5,10 +5,10 @@
 import type { ClusterView } from '../model/cluster.ts';
 import { memberNamed } from '../situation.ts';
 
-/** The member has an ailment, or has lost the role while it ran. That fault may last, so it outweighs `failover_priority`. */
+/** The member has a degradation, or has lost the role while it ran. That fault may last, so it outweighs `failover_priority`. */
 export function isSuspect(name: string, cluster: ClusterView): boolean {
-  const { gaveWay, ailment } = memberNamed(cluster, name)?.tenure ?? {};
-  return gaveWay !== undefined || ailment !== undefined;
+  const { gaveWay, degradation } = memberNamed(cluster, name)?.tenure ?? {};
+  return gaveWay !== undefined || degradation !== undefined;
 }
 
 /** The member has lost the role in a recent takeover. Unless it is a suspect too, it has restarted since. */

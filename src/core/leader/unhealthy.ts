@@ -7,8 +7,8 @@ import { whyPromotionHangs } from '../election/own-obstacle.ts';
 import { failoverPossible } from '../election/successors.ts';
 import { failedElectionsFactor } from '../memory/slow-cluster.ts';
 import { hungAfterMs, hungMs } from '../memory/unresponsive.ts';
-import { AILMENT_SHARE, AILMENT_TEXTS } from '../model/ailment.ts';
 import { LOGIN_PROBE_MS } from '../model/broken-logins.ts';
+import { DEGRADATION_SHARE, DEGRADATION_TEXTS } from '../model/degradation.ts';
 import type { Decision, JobKind } from '../model/model.ts';
 import type { RuleId } from '../model/rules.ts';
 import { describeBrokenLogins, lastingBrokenLogins } from '../operations/broken-logins.ts';
@@ -115,21 +115,21 @@ function admitsNobody(situation: Situation): Decision | null {
 }
 
 /**
- * The shutdown of an ailing primary can take minutes, in which clients are refused. Its synchronous standbys have every
+ * The shutdown of a degraded primary can take minutes, in which clients are refused. Its synchronous standbys have every
  * acknowledged commit, so it need not finish. In asynchronous mode it must, because only the shutdown checkpoint shows that.
  */
 function tooSlowToSwitchOver(situation: Situation): Decision | null {
   const { observation, ours, cluster } = situation;
   const { job, settings, memory, name, now } = observation;
-  if (!ours || settings.paused || job?.ailment === undefined) return null;
+  if (!ours || settings.paused || job?.degradation === undefined) return null;
   if (job.outcome !== null && (job.outcome.notBegun || memory.answeredSince)) return null;
   const sync = activeSync({ settings, cluster });
   if (sync === null || !isOwnSync(sync, name) || !failoverPossible(cluster, name, settings))
     return null;
-  if (job.outcome === null && now - job.startedAt < AILMENT_SHARE * hungAfterMs(settings))
+  if (job.outcome === null && now - job.startedAt < DEGRADATION_SHARE * hungAfterMs(settings))
     return null;
-  const why = `this member ${AILMENT_TEXTS[job.ailment]}, and its switchover has not finished in ${Math.round((now - job.startedAt) / 1000)} s`;
-  return killAndRelease(situation, 'lead.ailing', why);
+  const why = `this member ${DEGRADATION_TEXTS[job.degradation]}, and its switchover has not finished in ${Math.round((now - job.startedAt) / 1000)} s`;
+  return killAndRelease(situation, 'lead.degraded', why);
 }
 
 function failOver(situation: Situation, why: string): Decision | null {

@@ -1,9 +1,9 @@
 /** The decoded contents of the cluster's keys in etcd. See model.ts for terms and units. */
 
-import type { AilmentReport } from './ailment.ts';
 import type { ArchiveReport } from './archive.ts';
 import type { Binaries } from './binaries.ts';
 import type { DamageReport } from './damage.ts';
+import type { DegradationReport } from './degradation.ts';
 import type { DrainedMember } from './drain.ts';
 import type { HealthLists } from './health-lists.ts';
 import type { HistoryEntry } from './history.ts';
@@ -80,7 +80,7 @@ export interface SiteTimelines {
 }
 
 /** The `tenure` object in the member key. Unknown fields of newer versions are ignored. */
-export interface TenureRecord extends DamageReport, AilmentReport {
+export interface TenureRecord extends DamageReport, DegradationReport {
   readonly version: string;
   /** Identifies the data directory. It changes with every initdb and clone (rule S5). */
   readonly incarnation: string | null;

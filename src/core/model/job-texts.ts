@@ -14,7 +14,7 @@ export const STAGE_TEXT = {
 
 export type JobPurpose = Pick<
   JobState,
-  'detail' | 'role' | 'upstream' | 'source' | 'cause' | 'request' | 'door' | 'ailment'
+  'detail' | 'role' | 'upstream' | 'source' | 'cause' | 'request' | 'door' | 'degradation'
 >;
 
 /** The fields of a job's state that stay the same while it runs. */
@@ -45,7 +45,7 @@ export function purposeOf(job: Job): JobPurpose {
       return {
         detail: `to ${job.candidates.join(', ') || 'nobody'}`,
         ...(job.request !== null && { request: job.request }),
-        ...(job.ailment && { ailment: job.ailment }),
+        ...(job.degradation && { degradation: job.degradation }),
       };
   }
 }

@@ -6,7 +6,6 @@ import type { Received } from '../memory/received.ts';
 import type { Replay } from '../memory/replay.ts';
 import type { DiskUnresponsiveness, ServerUnresponsiveness } from '../memory/unresponsive.ts';
 import type { StreamingMemory } from '../sync/streaming.ts';
-import type { ReasonToGiveWay } from './ailment.ts';
 import type { WorkingLogins } from './broken-logins.ts';
 import type {
   FormerMembers,
@@ -16,6 +15,7 @@ import type {
   TimelineDivergence,
   TimelineOwner,
 } from './dcs-records.ts';
+import type { ReasonToGiveWay } from './degradation.ts';
 import type { Position } from './history.ts';
 import type { JobKind } from './job-kind.ts';
 import type { Successor } from './server.ts';

@@ -17,10 +17,10 @@
  * (`…Lsn`, `position`) are bytes. Names of keys and PostgreSQL settings keep their own spelling.
  */
 
-import type { AilmentCause } from './ailment.ts';
 import type { Backup } from './backup.ts';
 import type { ClusterView, SyncWrite } from './cluster.ts';
 import type { PeerReport } from './dcs-records.ts';
+import type { DegradationCause } from './degradation.ts';
 import type { HistoryEntry } from './history.ts';
 import type { JobKind } from './job-kind.ts';
 import type { Known } from './known.ts';
@@ -126,8 +126,8 @@ export interface JobState {
   readonly cause?: StopCause;
   /** For a switchover: the mod_revision of the request in the failover key. */
   readonly request?: number;
-  /** For a switchover: the ailment that it is made for. */
-  readonly ailment?: AilmentCause;
+  /** For a switchover: the degradation that it is made for. */
+  readonly degradation?: DegradationCause;
   /** When the job began to stop PostgreSQL, which refuses clients from then on. */
   readonly stoppingSince?: number;
 }
@@ -340,8 +340,8 @@ export type Job =
       readonly thenStandby: boolean;
       /** The mod_revision of the request in the failover key; null if there was no request. */
       readonly request: number | null;
-      /** The leader gives way for this ailment. */
-      readonly ailment?: AilmentCause;
+      /** The leader gives way for this degradation. */
+      readonly degradation?: DegradationCause;
     }
   /** A checkpoint while clients are still served, a fast stop, and a start in the same role. */
   | {

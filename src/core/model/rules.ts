@@ -213,7 +213,7 @@ export const RULES_BY_SUBJECT = {
       level: 'error',
       text: 'A PostgreSQL that is unresponsive, or too damaged to admit any login, is killed. The leader key is released if another member can take over.',
     },
-    'lead.ailing': {
+    'lead.degraded': {
       level: 'error',
       text: 'In a synchronous mode, PostgreSQL is killed and the leader key released because the switchover of a slow primary takes too long.',
     },
@@ -496,7 +496,7 @@ export const RULES_BY_SUBJECT = {
       level: 'warning',
       text: 'A leader with damaged data switches over to a member on which the same places are sound.',
     },
-    'hand-over.ailing': {
+    'hand-over.degraded': {
       level: 'warning',
       text: 'A leader that has a slow disk, is starved of processor time, or lacks the resources for a new login switches over to a standby without that fault.',
     },

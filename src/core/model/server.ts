@@ -1,8 +1,9 @@
 /** Observed facts about a PostgreSQL server, the local one or the leader's. See model.ts for terms and units. */
-import type { BadPeriod, Pace } from './ailment.ts';
+
 import type { ArchiveReport } from './archive.ts';
 import type { Binaries } from './binaries.ts';
 import type { BrokenLogins } from './broken-logins.ts';
+import type { BadPeriod, Pace } from './degradation.ts';
 import type { HistoryEntry } from './history.ts';
 import type { Known } from './known.ts';
 

@@ -14,7 +14,7 @@ import {
 } from '../situation.ts';
 import { inProgress } from './job-progress.ts';
 
-/** A promotion that hangs triggers no event, so it is polled. So is the switchover of an ailing primary. */
+/** A promotion that hangs triggers no event, so it is polled. So is the switchover of a degraded primary. */
 const CHECK_MS = 1000;
 
 export const runningJobRules: readonly Rule[] = [
@@ -26,7 +26,7 @@ export const runningJobRules: readonly Rule[] = [
     const job = runningJob(observation);
     if (job === null) return null;
     const wakeInMs =
-      job.kind === 'promote' || job.ailment ? CHECK_MS : observation.settings.loopWaitMs;
+      job.kind === 'promote' || job.degradation ? CHECK_MS : observation.settings.loopWaitMs;
     return decision(observation, 'busy.wait', inProgress(jobName(job), job.phase), [], wakeInMs);
   },
 ];

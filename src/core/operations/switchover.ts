@@ -171,7 +171,7 @@ export function stepDown(
   situation: Situation,
   rule: RuleId,
   why: string,
-  to: Pick<Extract<Job, { kind: 'handover' }>, 'candidates' | 'named' | 'request' | 'ailment'>,
+  to: Pick<Extract<Job, { kind: 'handover' }>, 'candidates' | 'named' | 'request' | 'degradation'>,
 ): Decision {
   if (situation.observation.settings.standbyCluster) {
     // A standby leader has no writes to stop, so its PostgreSQL keeps running.

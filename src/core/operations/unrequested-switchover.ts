@@ -1,4 +1,4 @@
-/** What the switchovers have in common that a leader begins by itself, for damaged data or for an ailment. */
+/** What the switchovers have in common that a leader begins by itself, for damaged data or for a degradation. */
 import { isProcedureRunning } from '../damage/own-damage.ts';
 import type { ClusterView, Observation } from '../model/model.ts';
 import type { Situation } from '../situation.ts';

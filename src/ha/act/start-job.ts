@@ -324,7 +324,7 @@ export class JobStarter {
           priorityOf: (candidate) => switchoverPreference(candidate, lastView() ?? cluster),
           named: job.named,
           canWait: job.request !== null && requestedFailover(cluster) === null,
-          hurries: job.ailment !== undefined && observation.settings.synchronousMode !== 'off',
+          hurries: job.degradation !== undefined && observation.settings.synchronousMode !== 'off',
           patienceMs: CANDIDATE_STALL_MS,
           ...this.#checkpointLimits(),
           stopTimeoutMs: timeoutMs,

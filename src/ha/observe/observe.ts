@@ -9,7 +9,7 @@ import { soundSuccessors } from '../../core/damage/switchover.ts';
 import { withRememberedReports } from '../../core/dcs-reset/peer-reports.ts';
 import { hasLapsed, wasRecentlyReset } from '../../core/dcs-reset/restored.ts';
 import { awaitsNamedCandidate } from '../../core/election/candidates.ts';
-import { ailmentToLeaveFor } from '../../core/leader/ailing-primary.ts';
+import { degradationToLeaveFor } from '../../core/leader/degraded-primary.ts';
 import { syncToFailOverTo } from '../../core/leader/leading.ts';
 import { neverOpened } from '../../core/leader/restart.ts';
 import { isLeaderDiskStalled } from '../../core/leader/stalled-disks.ts';
@@ -228,7 +228,7 @@ function needsPeers(
   // A member key shows neither when a login last worked, nor whether its daemon tries any.
   if (memory.workingLogins !== undefined) return true;
   if (soundSuccessors({ name, lease, settings }, cluster).length > 0) return true;
-  if (ailmentToLeaveFor({ ...frame, postgres }, cluster) !== null) return true;
+  if (degradationToLeaveFor({ ...frame, postgres }, cluster) !== null) return true;
   // A key from a previous run or from before an outage may come from an etcd backup; others may have led since.
   const doubtful = hasLapsed({ memory, lease }) || !lease.holdsLeaderKey;
   if (leader?.name === name && doubtful && (!sql.known || sql.value.inRecovery)) return true;

@@ -6,7 +6,7 @@
  * votes for a takeover.
  */
 import type { Clock } from '../../base/clock.ts';
-import { isManyTimesFaster } from '../../core/model/ailment.ts';
+import { isManyTimesFaster } from '../../core/model/degradation.ts';
 import type { Unreachable } from '../../core/model/takeover.ts';
 
 export interface StarvationWatchOptions {

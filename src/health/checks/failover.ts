@@ -26,7 +26,7 @@ import { checkTakeover } from './takeover.ts';
 import { checkZones } from './zones.ts';
 
 export const FAILOVER_FINDINGS: FindingKinds = {
-  'failover.ailing-primary': { passes: 'always', needs: 'primary', endangersFailover: false },
+  'failover.degraded-primary': { passes: 'always', needs: 'primary', endangersFailover: false },
   'failover.check-refused': { causedBy: 'server-away' },
   'failover.cluster-unreadable': { cluster: true },
   'failover.commits-wait': { needs: 'primary' },

@@ -56,7 +56,7 @@ const FAULTS: Readonly<Record<FaultId, Description>> = {
     impact: NO_CANDIDATE,
     coveredBy: 'failover.logins-fail',
   },
-  'failover.ailing-primary': {
+  'failover.degraded-primary': {
     severity: 'error',
     impact:
       'Clients are served slowly or not at all. The role moves only to a candidate that is known to be free of this fault.',

@@ -6,7 +6,7 @@
  * measurement therefore counts only while that work is small.
  */
 import type { Clock } from '../../base/clock.ts';
-import type { Pace } from '../../core/model/ailment.ts';
+import type { Pace } from '../../core/model/degradation.ts';
 import type { Flush } from './wal-flush.ts';
 
 const SLOW_FLUSH_MS = 100;

@@ -2,9 +2,13 @@
 
 import { orElse } from '../../base/errors.ts';
 import { isObject } from '../../base/objects.ts';
-import { AILMENTS, type AilmentReport, REASONS_TO_GIVE_WAY } from '../../core/model/ailment.ts';
 import { archiveReportOf } from '../../core/model/archive.ts';
 import { binariesOf } from '../../core/model/binaries.ts';
+import {
+  DEGRADATIONS,
+  type DegradationReport,
+  REASONS_TO_GIVE_WAY,
+} from '../../core/model/degradation.ts';
 import { parseJson } from '../../core/model/input-limits.ts';
 import type { MemberRecord, TenureRecord } from '../../core/model/model.ts';
 import { PROMOTION_OBSTACLES } from '../../core/model/promotion-obstacle.ts';
@@ -74,7 +78,7 @@ function encodeTenure({ tenure, archive }: MemberRecord, extra: unknown): Fields
     unusable: tenure.unusable,
     awaited: tenure.awaited,
     outdated: tenure.outdated,
-    ailment: tenure.ailment,
+    degradation: tenure.degradation,
     follows_role: tenure.followsRole,
     gave_way: tenure.gaveWay,
     flapping: tenure.flapping,
@@ -185,17 +189,17 @@ function decodeTenure(value: unknown): TenureRecord | null {
     ...(typeof value.unusable === 'string' && { unusable: value.unusable }),
     ...(awaited && { awaited }),
     ...(outdated && { outdated }),
-    ...decodeAilments(value),
+    ...decodeDegradations(value),
     ...decodeDamage(value),
   };
 }
 
-function decodeAilments(value: Fields): AilmentReport {
-  const ailment = AILMENTS.find((one) => one === value.ailment);
+function decodeDegradations(value: Fields): DegradationReport {
+  const degradation = DEGRADATIONS.find((one) => one === value.degradation);
   const gaveWay = REASONS_TO_GIVE_WAY.find((one) => one === value.gave_way);
   const flapping = names(value.flapping);
   return {
-    ...(ailment && { ailment }),
+    ...(degradation && { degradation }),
     ...(value.follows_role === true && { followsRole: true }),
     ...(gaveWay && { gaveWay }),
     ...(flapping && { flapping }),

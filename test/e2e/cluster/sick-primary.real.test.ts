@@ -34,10 +34,10 @@ describe('a primary', needs(await canCreateNamespaces(), 'network namespaces'), 
     });
   });
 
-  describe('with an ailment', needs(HAS_LIMITS, LIMITS_NEED), () => {
+  describe('with a degradation', needs(HAS_LIMITS, LIMITS_NEED), () => {
     it('gives way, unless every machine has it or it follows the role', LIMIT, async () => {
       const staysWith = (id: string) => ({ moves: 0, faults: expect.arrayContaining([id]) });
-      expect(await play('ailments')).toEqual({
+      expect(await play('degradations')).toEqual({
         everywhere: expect.objectContaining({ moves: 0 }),
         disk: movedFor(/disk/),
         followsRole: staysWith('failover.fault-follows-role'),

@@ -143,7 +143,7 @@ const SCENARIOS: Record<string, [MachinesOptions, (scene: Scene) => Promise<unkn
       };
     },
   ],
-  ailments: [
+  degradations: [
     { ownDisks: true },
     async (scene) => {
       const { machines } = scene;

@@ -26,11 +26,12 @@ async function outcome({ hangs, forMs, storeMs, back }: Story): Promise<[string,
   const clock = new ManualClock();
   const silence = { since: clock.now() - forMs, lastAt: clock.now(), looks: 9 };
   const frame = given.leader();
-  const ailment = hangs === 'disk' ? { diskPendingSince: silence.since } : { silent: 'nothing' };
+  const degradation =
+    hangs === 'disk' ? { diskPendingSince: silence.since } : { silent: 'nothing' };
   let asked = 0;
   const observe = async (): Promise<PostgresFacts> => {
     asked += 1;
-    return { ...frame.postgres, ...((asked === 1 || !back) && ailment) };
+    return { ...frame.postgres, ...((asked === 1 || !back) && degradation) };
   };
   const read = async (): Promise<ClusterView> => {
     await new Promise(setImmediate);

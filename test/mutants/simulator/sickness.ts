@@ -57,8 +57,8 @@ export const sicknessVariants: readonly Variant[] = [
     'a fault that follows the role moves it on',
     'fault follows the role',
     {
-      find: 'return followsRole(ailment, observation, cluster) ? null : ailment;',
-      replace: 'return ailment;',
+      find: 'return followsRole(degradation, observation, cluster) ? null : degradation;',
+      replace: 'return degradation;',
     },
   ),
   variant(

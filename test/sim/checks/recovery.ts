@@ -24,7 +24,7 @@ export class Wellness {
   }
 
   /** What is not well, empty when all is. */
-  ailments(): string {
+  degradations(): string {
     const { nodes, truth } = this.#options;
     const leader = nodes.find(({ name }) => name === truth.leader);
     if (leader === undefined) return 'nobody leads';
@@ -41,7 +41,7 @@ export class Wellness {
       return notStreaming(node, this.#sourceOf(node, leader), leader);
     });
     lame.push(...this.#unrepaired());
-    lame.push(...(this.#slots?.ailments() ?? []));
+    lame.push(...(this.#slots?.degradations() ?? []));
     if (lame.length > 0) return lame.join(', ');
     if (this.#waitsByDesign(leader)) return this.#unconfirmed(leader).join(', ');
     return [...this.#unconfirmed(leader), ...this.#unanswered(leader), ...this.#unsaid()].join(

@@ -211,7 +211,7 @@ export class SlotChecks {
   }
 
   /** What is still wrong after the faults: a missing or outdated copy, or a slot that nobody needs. */
-  ailments(): readonly string[] {
+  degradations(): readonly string[] {
     const primary = this.#primary;
     if (primary === null) return [];
     const standbys = this.#watched.nodes.filter((node) => node !== primary);

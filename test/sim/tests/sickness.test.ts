@@ -31,8 +31,8 @@ const OWN_FAULTS = [
   ['lossy machine', 'takeover.acquire'],
   ['large packets dropped', 'takeover.acquire'],
   ['port blocked', 'takeover.acquire'],
-  ['crawling disk', 'hand-over.ailing'],
-  ['starved machine', 'hand-over.ailing'],
+  ['crawling disk', 'hand-over.degraded'],
+  ['starved machine', 'hand-over.degraded'],
 ] as const;
 
 describe.each(['quorum', 'on'] as const)('synchronous_mode %s', (synchronous) => {
@@ -101,7 +101,7 @@ describe('in asynchronous mode', () => {
 
   it('waits for the shutdown of a primary with a slow disk, and loses nothing', async () => {
     const { rules, promotions } = await play([fault('crawling disk', { forMs: 90_000 })], modes);
-    expect(rules).not.toContain('lead.ailing');
+    expect(rules).not.toContain('lead.degraded');
     expect(promotions).toBe(1);
   });
 

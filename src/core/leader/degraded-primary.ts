@@ -1,49 +1,49 @@
 /**
- * A primary with an ailment switches over to a standby that has shown itself free of it. The standbys flush the same WAL
+ * A primary with a degradation switches over to a standby that has shown itself free of it. The standbys flush the same WAL
  * and run the same probes, so their measurements can be compared with the primary's. If they are no better, the fault is
  * on every machine, and the primary stays.
  */
 import { missingOn } from '../election/missing-software.ts';
-import { type AilmentCause, isManyTimesFaster } from '../model/ailment.ts';
 import { LOGIN_PROBE_MS } from '../model/broken-logins.ts';
+import { type DegradationCause, isManyTimesFaster } from '../model/degradation.ts';
 import type { ClusterView, Decision, Observation, PeerFacts } from '../model/model.ts';
 import { isHeldBack } from '../model/replay-obstacle.ts';
 import { stepDown } from '../operations/switchover.ts';
 import { bestSuccessor, mayStepDownUnasked } from '../operations/unrequested-switchover.ts';
 import { memberNamed, type Situation } from '../situation.ts';
-import { type Ailment, ailmentOf, followsRole } from './ailments.ts';
+import { type Degradation, degradationOf, followsRole } from './degradations.ts';
 
 type Answer = Extract<PeerFacts['answer'], { known: true }>['value'];
 
-/** The ailment for which this leader looks for a successor; null: it stays. */
-export function ailmentToLeaveFor(
+/** The degradation for which this leader looks for a successor; null: it stays. */
+export function degradationToLeaveFor(
   observation: Pick<Observation, 'name' | 'postgres' | 'settings' | 'memory'>,
   cluster: ClusterView,
-): Ailment | null {
-  const ailment = observation.settings.standbyCluster ? null : ailmentOf(observation);
-  if (ailment === null || !mayStepDownUnasked(observation, cluster)) return null;
-  return followsRole(ailment, observation, cluster) ? null : ailment;
+): Degradation | null {
+  const degradation = observation.settings.standbyCluster ? null : degradationOf(observation);
+  if (degradation === null || !mayStepDownUnasked(observation, cluster)) return null;
+  return followsRole(degradation, observation, cluster) ? null : degradation;
 }
 
-export function leaveAilingPrimary(situation: Situation): Decision | null {
+export function leaveDegradedPrimary(situation: Situation): Decision | null {
   const { observation, cluster } = situation;
-  const ailment = ailmentToLeaveFor(observation, cluster);
-  if (ailment === null) return null;
+  const degradation = degradationToLeaveFor(observation, cluster);
+  if (degradation === null) return null;
   const better = observation.peers.flatMap(({ name, answer }) => {
-    const fit = answer.known && isFit(name, answer.value, ailment, situation);
-    const why = fit ? advantage(ailment.cause, observation, name, answer.value) : null;
+    const fit = answer.known && isFit(name, answer.value, degradation, situation);
+    const why = fit ? advantage(degradation.cause, observation, name, answer.value) : null;
     return why === null ? [] : [{ name, why }];
   });
   const names = better.map(({ name }) => name);
   const successor = bestSuccessor(situation, names);
   const best = better.find(({ name }) => name === successor);
   if (best === undefined) return null;
-  const why = `switchover to ${best.name}: for ${Math.round(ailment.forMs / 1000)} s, ${best.why}`;
-  return stepDown(situation, 'hand-over.ailing', why, {
+  const why = `switchover to ${best.name}: for ${Math.round(degradation.forMs / 1000)} s, ${best.why}`;
+  return stepDown(situation, 'hand-over.degraded', why, {
     candidates: [best.name],
     named: best.name,
     request: null,
-    ailment: ailment.cause,
+    degradation: degradation.cause,
   });
 }
 
@@ -51,11 +51,11 @@ export function leaveAilingPrimary(situation: Situation): Decision | null {
 function isFit(
   name: string,
   { replay }: Answer,
-  { cause }: Ailment,
+  { cause }: Degradation,
   { observation, cluster }: Situation,
 ): boolean {
   // Even a slow member is better than one that admits no client.
-  if (cause !== 'shortage' && memberNamed(cluster, name)?.tenure?.ailment) return false;
+  if (cause !== 'shortage' && memberNamed(cluster, name)?.tenure?.degradation) return false;
   return (
     !isHeldBack(replay?.obstacle) &&
     missingOn(name, cluster) <= missingOn(observation.name, cluster)
@@ -64,7 +64,7 @@ function isFit(
 
 /** Compares the two members for the operator. Null: the other is no better, or does not report that (rule S4). */
 function advantage(
-  cause: AilmentCause,
+  cause: DegradationCause,
   { postgres: { pace, shortage } }: Observation,
   name: string,
   { flushMs, cpuWaitMs, loginWorkedMs }: Answer,

@@ -1,22 +1,22 @@
-/** An ailment is a fault of one machine with which PostgreSQL still runs, but serves its clients badly. */
+/** A degradation is a fault of one machine with which PostgreSQL still runs, but serves its clients badly. */
 
 /** `starved`: of processor time. `shortage`: of the processes, files or memory that a new login needs. */
-export const AILMENTS = ['slow-disk', 'starved', 'shortage'] as const;
-export type AilmentCause = (typeof AILMENTS)[number];
+export const DEGRADATIONS = ['slow-disk', 'starved', 'shortage'] as const;
+export type DegradationCause = (typeof DEGRADATIONS)[number];
 
 /** Why a member lost the leader key while its daemon was running. */
-export const REASONS_TO_GIVE_WAY = [...AILMENTS, 'takeover'] as const;
+export const REASONS_TO_GIVE_WAY = [...DEGRADATIONS, 'takeover'] as const;
 export type ReasonToGiveWay = (typeof REASONS_TO_GIVE_WAY)[number];
 
 /** Each text follows a member's name. */
-export const AILMENT_TEXTS: Readonly<Record<AilmentCause, string>> = {
+export const DEGRADATION_TEXTS: Readonly<Record<DegradationCause, string>> = {
   'slow-disk': 'has a disk that flushes slowly although it is not busy',
   starved: 'gets too little processor time, and not because of its PostgreSQL',
   shortage: 'lacks the processes, files or memory for a new login',
 };
 
-/** The share of `hang_timeout` for which an ailment must last, and which its switchover may then take. */
-export const AILMENT_SHARE = 0.4;
+/** The share of `hang_timeout` for which a degradation must last, and which its switchover may then take. */
+export const DEGRADATION_SHARE = 0.4;
 const TIMES_FASTER = 5;
 
 /** False if either time is unknown (rule S4). */
@@ -44,9 +44,9 @@ export interface Pace {
 }
 
 /** What a member publishes about faults that leave it running. An earlier release publishes none of it. */
-export interface AilmentReport {
-  readonly ailment?: AilmentCause;
-  /** On the leader: its ailment came with the role, so it stays. */
+export interface DegradationReport {
+  readonly degradation?: DegradationCause;
+  /** On the leader: its degradation came with the role, so it stays. */
   readonly followsRole?: true;
   /** The member has lost the leader key for this reason in the last minutes. */
   readonly gaveWay?: ReasonToGiveWay;

@@ -1,5 +1,5 @@
 /** n1 leads in quorum mode, and its machine has been slow for 6 s. */
-import type { AilmentReport, Pace } from '../../../src/core/model/ailment.ts';
+import type { DegradationReport, Pace } from '../../../src/core/model/degradation.ts';
 import type { JobState, Observation, PostgresFacts } from '../../../src/core/model/model.ts';
 import { NO_STREAMING } from '../../../src/core/sync/streaming.ts';
 import { type Case, switchesOverTo } from '../decisions.ts';
@@ -12,7 +12,7 @@ const FAST = { flushMs: 4, cpuWaitMs: 0.2, loginWorkedMs: 3000 };
 
 interface Scene {
   readonly local?: Partial<PostgresFacts>;
-  readonly reports?: Readonly<Record<string, AilmentReport>>;
+  readonly reports?: Readonly<Record<string, DegradationReport>>;
   /** What both standbys answer. */
   readonly answers?: Partial<typeof FAST>;
   readonly primaryForMs?: number;
@@ -21,7 +21,7 @@ interface Scene {
   readonly job?: JobState;
 }
 
-function ailing({ local = { pace: slowDisk }, answers = FAST, ...scene }: Scene): Observation {
+function degraded({ local = { pace: slowDisk }, answers = FAST, ...scene }: Scene): Observation {
   const { reports = {}, primaryForMs = 3_600_000, synchronous = false, paused = false } = scene;
   const members = given.cluster().members.map((one) => ({
     ...one,
@@ -44,15 +44,15 @@ function ailing({ local = { pace: slowDisk }, answers = FAST, ...scene }: Scene)
 
 const moves = (what: string, because: string, to: string, scene: Scene): Case => ({
   given: what,
-  observation: ailing(scene),
-  rule: 'hand-over.ailing',
+  observation: degraded(scene),
+  rule: 'hand-over.degraded',
   steps: [switchesOverTo([to], to)],
   because,
 });
 
 const stays = (what: string, because: string, scene: Scene, rule = 'lead.steady'): Case => ({
   given: what,
-  observation: ailing(scene),
+  observation: degraded(scene),
   rule,
   steps: [],
   because,
@@ -60,7 +60,7 @@ const stays = (what: string, because: string, scene: Scene, rule = 'lead.steady'
 
 const switchover = (forMs: number): JobState => ({
   ...given.ended('handover', false),
-  ailment: 'slow-disk',
+  degradation: 'slow-disk',
   stage: 'stopping',
   startedAt: given.NOW - forMs,
   outcome: null,
@@ -69,19 +69,19 @@ const switchover = (forMs: number): JobState => ({
 const GAVE_WAY = { gaveWay: 'slow-disk' } as const;
 const shortage = { ...period, error: 'PostgreSQL cannot fork a new process' };
 
-export const ailingCases: readonly Case[] = [
+export const degradedCases: readonly Case[] = [
   moves('its disk is slow', 'the standbys flush fast', 'n2', {}),
   moves('it is starved', 'the standbys get a processor', 'n2', { local: { pace: starved } }),
   moves('it cannot fork', 'logins to the standbys work', 'n2', { local: { shortage } }),
   moves('it cannot fork, and both standbys are slow', 'they admit clients', 'n2', {
     local: { shortage },
-    reports: { n2: { ailment: 'starved' }, n3: { ailment: 'slow-disk' } },
+    reports: { n2: { degradation: 'starved' }, n3: { degradation: 'slow-disk' } },
   }),
   moves('n2 was just deposed', 'it is the last choice', 'n3', {
     reports: { n2: { gaveWay: 'takeover' } },
   }),
   moves('n2 gave way and is still slow', 'that fault was its own', 'n3', {
-    reports: { n2: { ...GAVE_WAY, ailment: 'slow-disk' } },
+    reports: { n2: { ...GAVE_WAY, degradation: 'slow-disk' } },
     primaryForMs: 8000,
   }),
   moves('n2 gave way minutes before', 'the fault did not come with the role', 'n3', {
@@ -106,8 +106,8 @@ export const ailingCases: readonly Case[] = [
   stays('the cluster is paused', 'the operator decides', { paused: true }, 'paused.keep'),
   {
     given: 'its switchover has taken 4 s',
-    observation: ailing({ synchronous: true, job: switchover(4000) }),
-    rule: 'lead.ailing',
+    observation: degraded({ synchronous: true, job: switchover(4000) }),
+    rule: 'lead.degraded',
     steps: ['killEverything', { do: 'resign', floorLsn: null }],
     because: 'the standbys have every acknowledged commit',
   },
