@@ -58,7 +58,7 @@ groups:
           severity: critical
         annotations:
           summary: Cluster {{ $labels.cluster }} has {{ $value }} primaries.
-          runbook_url: docs/guide/repairing.md#a-standby-was-promoted-by-hand
+          runbook_url: docs/guide/member-faults.md#a-standby-was-promoted-by-hand
 
       # Compares the cluster's count, which etcd stores, with its earlier value. increase() would
       # fire again when the failed member returns and catches up. The second operand of "or" covers

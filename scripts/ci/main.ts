@@ -1,4 +1,4 @@
-/** npm run ledger and npm run ledger:check. See docs/design/testing.md#the-ledger. */
+/** npm run ledger and npm run ledger:check. See docs/contributing/testing.md#the-ledger. */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { Command, InvalidArgumentError } from 'commander';

@@ -39,7 +39,7 @@ export function showTotals(totals: Totals, seconds: number): void {
     `${promotions} promotions; ${totals.takeovers} takeovers; ${acknowledged} writes acknowledged, ${lost} of them lost in failovers, ${unguarded} acknowledged by a primary without fencing`,
   );
   console.log(
-    `${totals.shots} kills by the fencing process; two servers acknowledged writes at once for ${(totals.unfencedMs / 1000).toFixed(1)} s in excused cases (docs/design/simulation.md)`,
+    `${totals.shots} kills by the fencing process; two servers acknowledged writes at once for ${(totals.unfencedMs / 1000).toFixed(1)} s in excused cases (docs/contributing/simulation.md)`,
   );
   console.log(
     `slowest recovery after the last fault: ${(totals.slowestHealMs / 1000).toFixed(1)} s`,

@@ -115,7 +115,7 @@ function withoutSuccessor(view: ClusterView, others: readonly Member[]): SiteCop
   if (view.leader === null && !hasElected(view) && !others.some(isActive))
     return { do: 'adopt', why: 'the site was promoted before it had a new copy' };
   return wait(
-    'another member has newer data; start it. To give those up, see docs/guide/replacing-data.md',
+    'another member has newer data; start it. To give those up, see docs/recovery/own-data.md',
   );
 }
 

@@ -65,8 +65,8 @@ export const RUNBOOKS: Readonly<Record<string, readonly string[]>> = {
     'backup.verification-overdue',
     'backup.wal-gap',
   ],
-  'docs/guide/repairing.md#a-standby-was-promoted-by-hand': ['failover.several-primaries'],
-  'docs/guide/repairing.md#tenures-own-logins-fail': ['hba.login-failed'],
+  'docs/guide/member-faults.md#a-standby-was-promoted-by-hand': ['failover.several-primaries'],
+  'docs/guide/member-faults.md#tenures-own-logins-fail': ['hba.login-failed'],
 };
 
 const BY_FINDING = new Map(

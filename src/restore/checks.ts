@@ -38,7 +38,7 @@ export async function moveProblems(
 ): Promise<string[]> {
   return (await renameProblems(dataDir, tablespaces)).map(
     (problem) =>
-      `${problem}; follow "If the data directory cannot be renamed" in docs/guide/restoring.md`,
+      `${problem}; follow "If the data directory cannot be renamed" in docs/recovery/back-in-time.md`,
   );
 }
 

@@ -19,7 +19,7 @@ import type { Work } from './record.ts';
 
 export const ROOM_REMEDY = 'free some, or choose another --member';
 export const OTHER_WAY =
-  'restore into a new cluster with tenurectl backup restore --from (docs/guide/restoring-elsewhere.md)';
+  'restore into a new cluster with tenurectl backup restore --from (docs/recovery/new-cluster.md)';
 
 const TABLESPACE_SIZES = `SELECT coalesce(json_object_agg(oid, pg_tablespace_size(oid)), '{}') AS sizes
   FROM pg_tablespace WHERE oid >= 16384`;

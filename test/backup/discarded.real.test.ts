@@ -1,4 +1,4 @@
-/** Types docs/guide/discarded-commits.md after an asynchronous failover that has lost commits. */
+/** Types docs/recovery/discarded-commits.md after an asynchronous failover that has lost commits. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -20,7 +20,7 @@ import { type Receiver, startReceiver } from '../support/lab/receiver.ts';
 const DEADLINE_MS = 180_000;
 vi.setConfig({ testTimeout: 2 * DEADLINE_MS, hookTimeout: 2 * DEADLINE_MS });
 
-const PAGE = readFileSync(join(CHECKOUT, 'docs/guide/discarded-commits.md'), 'utf8').replaceAll(
+const PAGE = readFileSync(join(CHECKOUT, 'docs/recovery/discarded-commits.md'), 'utf8').replaceAll(
   'sudo -u postgres',
   `sudo -u ${userInfo().username}`,
 );

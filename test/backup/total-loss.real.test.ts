@@ -1,6 +1,6 @@
 /**
  * A cluster backs up to object storage and is then lost with its etcd. The commands of
- * docs/guide/restoring-by-hand.md bring it back. Each test continues where the previous one ended.
+ * docs/recovery/hand-written-files.md bring it back. Each test continues where the previous one ended.
  */
 import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -19,7 +19,7 @@ import { RCLONE, type Repository, startRepository } from './object-storage.ts';
 const DEADLINE_MS = 180_000;
 const ROWS = 'SELECT * FROM orders ORDER BY id';
 const JOBS = 'SELECT active, nodeport FROM cron.job';
-const PAGE = readFileSync(join(CHECKOUT, 'docs/guide/restoring-by-hand.md'), 'utf8');
+const PAGE = readFileSync(join(CHECKOUT, 'docs/recovery/hand-written-files.md'), 'utf8');
 const SECTION = PAGE.split(/^#+ /m).find((one) => one.startsWith('After a total loss\n')) ?? '';
 vi.setConfig({ testTimeout: 2 * DEADLINE_MS });
 

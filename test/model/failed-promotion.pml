@@ -1,5 +1,5 @@
 /*
- * Elections whose winners may fail to promote and release the leader key (docs/design/simulation.md).
+ * Elections whose winners may fail to promote and release the leader key (docs/contributing/simulation.md).
  * Any member may win next, also a former primary. A promotion that seemed to fail may have succeeded.
  * Optionally define BUG as one of the names below.
  */

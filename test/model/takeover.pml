@@ -1,5 +1,5 @@
 /*
- * A takeover from the leader A by one of the standbys 0 and 1 (docs/design/simulation.md).
+ * A takeover from the leader A by one of the standbys 0 and 1 (docs/contributing/simulation.md).
  * There is no clock: a standby may suspect A at any time, and A never learns that it was replaced.
  * Define QUORUM_MODE as 0 or 1, and optionally BUG as one of the names below.
  */

@@ -31,7 +31,7 @@ function reachedFrom(entries: readonly string[]): string[] {
   return [...reached];
 }
 
-const ARCHITECTURE = text('docs/design/architecture.md');
+const ARCHITECTURE = text('docs/contributing/architecture.md');
 const quoted = (cell = ''): string[] => cell.split('`').filter((_part, index) => index % 2 === 1);
 
 /** What each folder of src may import besides itself, from the manual's table. `X types` allows `import type` only. */

@@ -9,7 +9,7 @@ const read = (path: string): string =>
 const CITATION = /`(test\/[^`]+)` "([^"]+)"/g;
 
 /** The last column of each row. */
-const cells = read('docs/design/discarding-data.md')
+const cells = read('docs/contributing/discarding-data.md')
   .split('\n')
   .filter((line) => line.startsWith('| ') && !line.startsWith('| Act |'))
   .map((line) => line.split('|').at(-2)?.trim() ?? '');

@@ -1,7 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { slug } from 'github-slugger';
 import { deadLinks } from './dead-links.mjs';
-import { writeRedirects } from './redirects.mjs';
 import { sidebar } from './sidebar.mjs';
 import { tableLabels } from './table-labels.mjs';
 
@@ -33,10 +32,6 @@ export default {
   // deadLinks() replaces VitePress's own check.
   ignoreDeadLinks: true,
   buildEnd({ outDir, site }) {
-    writeRedirects(
-      outDir,
-      JSON.parse(readFileSync(new URL('moved.json', import.meta.url), 'utf8')),
-    );
     const dead = deadLinks(outDir, site.base);
     if (dead.length > 0) throw new Error(`dead links:\n${dead.join('\n')}`);
   },

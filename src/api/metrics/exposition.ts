@@ -1,6 +1,6 @@
 /**
  * Prometheus's text format, version 0.0.4. prom-client cannot write a value such as `040104` or Patroni's extra
- * comment, takes 16 MB, and blocks the event loop for 0.2 s while it loads (docs/design/decisions.md).
+ * comment, takes 16 MB, and blocks the event loop for 0.2 s while it loads (docs/contributing/decisions.md).
  */
 import type { Histogram } from '../../base/measures.ts';
 

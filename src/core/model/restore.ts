@@ -134,7 +134,7 @@ export function whyWaiting(restore: RestoreRecord | undefined, name: string): st
 }
 
 export function ifSourceIsLost({ point, source }: RestoreSwitch): string {
-  const remedy = point ? `run ${RESTORE_COMMAND} --rollback` : 'see docs/guide/restoring.md';
+  const remedy = point ? `run ${RESTORE_COMMAND} --rollback` : 'see docs/recovery/back-in-time.md';
   return `if ${source} is lost, ${remedy}`;
 }
 

@@ -124,7 +124,7 @@ function otherCluster({ observation, cluster, ours }: Situation): Decision | nul
   const own = observation.postgres.control.value.systemIdentifier;
   const expected = cluster.initialize.systemIdentifier;
   if (own === expected) return null;
-  const why = `the data directory has system identifier ${own}, but the cluster's is ${expected}: it belongs to another cluster. If that is intended, as after pg_upgrade, see docs/guide/replacing-data.md`;
+  const why = `the data directory has system identifier ${own}, but the cluster's is ${expected}: it belongs to another cluster. If that is intended, as after pg_upgrade, see docs/recovery/own-data.md`;
   if (observation.settings.paused) {
     // The leader key is released so that a member with this cluster's data can take it.
     const resign = { do: 'resign', floorLsn: null, timeline: null, candidate: null } as const;

@@ -14,7 +14,7 @@ import { type DiscardedRecord, folderOf, readRecords } from '../../postgres/disc
 import { Tools } from '../../postgres/exec/tools.ts';
 import type { Terminal } from '../../procedures/terminal.ts';
 
-const GUIDE = 'docs/guide/discarded-commits.md';
+const GUIDE = 'docs/recovery/discarded-commits.md';
 
 export interface DiscardedCommand {
   readonly config: Config;

@@ -28,7 +28,7 @@ async function wayOut(machine: Machine, missing: 'etcd' | 'primary'): Promise<st
     return `Start the members that are down, and an election follows. If the members with more WAL are lost for good, run tenurectl failover --candidate NAME. ${RESTORE}`;
   if ((await whyLockedOut(machine)) !== null) return 'Run this on another machine.';
   if (!cluster.own_etcd)
-    return `${TRY_AGAIN} Only if it is lost for good, follow docs/guide/replacing-etcd.md.`;
+    return `${TRY_AGAIN} Only if it is lost for good, follow docs/recovery/external-etcd.md.`;
   const voters = knownVoters(machine);
   const listening = await Promise.all(
     voters.map((one) => isListening(machine, one, machine.ports.etcdClient)),

@@ -128,9 +128,7 @@ export function* checkFailover(facts: Facts): Results {
       impact: 'Load balancers have no primary to send writes to.',
       remedy: [
         askWhy(facts),
-        step(
-          'If no member has usable data, restore a backup; see docs/guide/restoring-elsewhere.md.',
-        ),
+        step('If no member has usable data, restore a backup; see docs/recovery/new-cluster.md.'),
       ],
     };
   // The cluster status may be from before a daemon stopped answering.

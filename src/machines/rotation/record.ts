@@ -1,4 +1,4 @@
-/** The last rotation, which the command advances and every tenure-machine follows. See docs/design/machines.md. */
+/** The last rotation, which the command advances and every tenure-machine follows. See docs/contributing/machines.md. */
 import * as z from 'zod';
 
 const authoritySchema = z.looseObject({

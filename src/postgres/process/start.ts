@@ -182,7 +182,7 @@ async function prepareStandby(
   const target = await awaitedTarget(places);
   if (target !== null)
     throw new PostgresError(
-      `not starting as a standby: the data directory is a backup to be recovered to ${target}, and a standby would replay past that target; let PostgreSQL finish the recovery first (docs/guide/replacing-data.md), or remove recovery.signal`,
+      `not starting as a standby: the data directory is a backup to be recovered to ${target}, and a standby would replay past that target; let PostgreSQL finish the recovery first (docs/recovery/own-data.md), or remove recovery.signal`,
     );
   // These run concurrently because clients may be waiting for this node.
   const [control, leader] = await Promise.all([

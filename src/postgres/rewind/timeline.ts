@@ -2,7 +2,7 @@
  * Before version 16, pg_rewind takes the target's timeline from its last checkpoint. For a standby that followed a
  * promotion and has seen no checkpoint since, it reads past the end of the old timeline and fails, or finds
  * nothing to do. So while it runs, pg_control names the later timeline, which version 16 uses
- * (docs/design/decisions.md).
+ * (docs/contributing/decisions.md).
  */
 import { readFile, writeFile } from 'node:fs/promises';
 import type { Source } from '../exec/tool-progress.ts';

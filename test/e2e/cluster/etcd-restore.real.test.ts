@@ -1,4 +1,4 @@
-/** Follows docs/guide/replacing-etcd.md, on one synchronous cluster under a writer. */
+/** Follows docs/recovery/external-etcd.md, on one synchronous cluster under a writer. */
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';

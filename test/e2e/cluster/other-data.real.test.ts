@@ -1,4 +1,4 @@
-/** docs/guide/replacing-data.md: what pg_upgrade leaves has another system identifier. */
+/** docs/recovery/own-data.md: what pg_upgrade leaves has another system identifier. */
 import { chmodSync, copyFileSync, cpSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
@@ -28,7 +28,7 @@ it('one node begins anew with other data, and the others copy them', {
   const settings = 'patroni.dynamic.json';
   copyFileSync(join(`${primary.dataDir}.old`, settings), join(primary.dataDir, settings));
   await guarantee('bad restore', () =>
-    expectRefusal(primary, [/belongs to another cluster.*replacing-data\.md/]),
+    expectRefusal(primary, [/belongs to another cluster.*own-data\.md/]),
   );
 
   // As `tenurectl remove` does.

@@ -1,4 +1,4 @@
-/** Schedules that once ended in a violation, and whose fixes span several parts of the agent or lie in a check (docs/design/simulation.md). */
+/** Schedules that once ended in a violation, and whose fixes span several parts of the agent or lie in a check (docs/contributing/simulation.md). */
 import { readdirSync, readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { simulate } from '../batch.ts';

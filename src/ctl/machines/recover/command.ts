@@ -60,7 +60,7 @@ export async function recover(options: RecoverOptions, terminal: Terminal): Prom
   const machine = await readMachine(context.layout);
   const moves = movesFrom(options.address ?? [], machine.name);
   if (!machine.cluster.own_etcd)
-    throw new Error('this cluster uses an external etcd; follow docs/guide/replacing-etcd.md');
+    throw new Error('this cluster uses an external etcd; follow docs/recovery/external-etcd.md');
   if (machine.witness)
     throw new Error(
       'a witness has no data; run this on a database machine or, if none is left, tenurectl init --restore-from on a new one',

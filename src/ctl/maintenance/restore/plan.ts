@@ -202,7 +202,7 @@ export function planRollback(
     ...(checks.has(source)
       ? switchProblems(facts, checks, source)
       : [
-          `${source} keeps the abandoned data, but does not answer; start it. If it is lost, restore to a time just before ${at}: in place after --finish or, without a primary, into a new cluster (docs/guide/restoring-elsewhere.md)`,
+          `${source} keeps the abandoned data, but does not answer; start it. If it is lost, restore to a time just before ${at}: in place after --finish or, without a primary, into a new cluster (docs/recovery/new-cluster.md)`,
         ]),
     ...(obstacle === undefined ? [] : [`${source} does not have the abandoned data: ${obstacle}`]),
   ];

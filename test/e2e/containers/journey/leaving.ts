@@ -26,7 +26,7 @@ export function leaving(): void {
   });
 
   it('Running PostgreSQL without Tenure', async () => {
-    await tutorial.follow('Start the primary by hand', 'without-tenure', (line) =>
+    await tutorial.follow('Start the primary by hand', 'recovery/without-tenure', (line) =>
       line.replace('/17/', '/*/'),
     );
     await psql(db(1), 'CREATE TABLE unmanaged AS SELECT 7');

@@ -81,7 +81,7 @@ export function recover(): void {
     // The rotation has revoked the token that recover printed.
     const created = await ctl(3, 'join-token create --uses 2');
     tutorial.values.token = /(tenure1\.\S+)/.exec(created)?.[1] ?? '';
-    await tutorial.follow('When a lost machine returns', 'recovering');
+    await tutorial.follow('When a lost machine returns', 'recovery/from-a-survivor');
     await expect.poll(() => standbys(db(1)), PATIENTLY).toEqual(['db1', 'db2']);
     await db(3).run(AMCHECK);
   });
@@ -117,7 +117,7 @@ export function totalLoss(): void {
     await tutorial.install();
     await installOptional(machines.all);
     await expect(ctl(1, `${INIT} ${WITH_BACKUPS}`)).rejects.toThrow('--restore-from');
-    await tutorial.follow('After the loss of everything', 'restoring-elsewhere');
+    await tutorial.follow('After the loss of everything', 'recovery/new-cluster');
     await guarantee('lost commit', async () => expect(await psql(db(3), rows)).toBe(archived));
     expect(await psql(db(3), 'SHOW work_mem')).toBe('17MB');
     expect(await pooled(db(2))).toBe('42');

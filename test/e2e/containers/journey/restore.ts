@@ -58,7 +58,7 @@ export function restore(): void {
     await stopWriter();
     await archiveWal(db(1));
     await (await newDb4()).run(asRoot(SMALL_DISK));
-    await tutorial.follow('A copy of earlier data', 'restoring-elsewhere', atTarget);
+    await tutorial.follow('A copy of earlier data', 'recovery/new-cluster', atTarget);
     await expectOrders(db(4));
   });
 
@@ -116,15 +116,15 @@ export function restore(): void {
 
   it('Preview the restored data', async () => {
     const writer = await writeThrough(db(3), 'abandoned');
-    await tutorial.follow('Preview the restored data', 'restoring', atTarget);
+    await tutorial.follow('Preview the restored data', 'recovery/back-in-time', atTarget);
     await expectNoLostRow(db(1), writer);
   });
 
   it('Switch to the restored data', async () => {
-    await tutorial.follow('Switch to the restored data', 'restoring');
+    await tutorial.follow('Switch to the restored data', 'recovery/back-in-time');
     for (const number of [1, 2, 3]) await expectOrders(db(number));
     expect(await psql(db(2), "SELECT to_regclass('abandoned')")).toBe('');
   });
 
-  it('Finish the restore', () => tutorial.follow('Finish the restore', 'restoring'));
+  it('Finish the restore', () => tutorial.follow('Finish the restore', 'recovery/back-in-time'));
 }

@@ -15,7 +15,7 @@ const read = (files: string): Promise<string> =>
 
 export function troubleshooting(): void {
   types('troubleshooting', 'First steps', 'Reporting a fault');
-  types('repairing', 'The daemon does not start');
+  types('member-faults', 'The daemon does not start');
 
   it("the report has every machine's journal, which postgres cannot read, without secrets or query text", async () => {
     const script = btoa(['SET log_statement = "all"', ...STATEMENTS].join(';\n'));

@@ -1,4 +1,4 @@
-/** Types docs/guide/discarded-commits.md on a member that has been rewound from the other site. */
+/** Types docs/recovery/discarded-commits.md on a member that has been rewound from the other site. */
 import { expect } from 'vitest';
 import { guarantee, waitFor } from '../../../support/lab/index.ts';
 import { psql } from '../cluster-checks.ts';
@@ -22,7 +22,7 @@ export async function fetchBack(
     line.replace('db2 lacks', '… lacks').replaceAll('db1', member.name);
   const stepsUnder = (heading: string): Step[] =>
     tutorial
-      .steps(heading, 'discarded-commits')
+      .steps(heading, 'recovery/discarded-commits')
       .map(({ command, output }) => ({ machine: member.name, command, output: output.map(here) }));
   const environment = `export PGPASSWORD=${PASSWORD} DATABASE_URL='${await member.run(CONNECTION)}'`;
   const type = async (step: Step): Promise<true> =>
