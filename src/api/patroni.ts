@@ -190,11 +190,11 @@ function loginField({ postgres, now }: Snapshot): Fields {
 
 /** A slow leader gives way only to a member that reports better values. */
 function paceFields({ postgres }: Snapshot): Fields {
-  const { flushMs, cpuWaitMs } = postgres?.pace ?? {};
+  const { flushMs, cpuWaitRatio } = postgres?.pace ?? {};
   const rounded = (ms: number): number => Math.round(ms * 100) / 100;
   return {
     ...(flushMs !== undefined && { flush_ms: rounded(flushMs) }),
-    ...(cpuWaitMs !== undefined && { cpu_wait_ms: rounded(cpuWaitMs) }),
+    ...(cpuWaitRatio !== undefined && { cpu_wait_ratio: rounded(cpuWaitRatio) }),
   };
 }
 

@@ -2,8 +2,11 @@
  * Tries the link to another member with what a probe cannot show: many packets, large ones, and PostgreSQL's port. The
  * kernel completes the handshakes, so that their result does not depend on how busy the member is.
  */
+import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
+import { connect } from 'node:net';
 import { type Address, addressOf, handshake } from '../base/net/accepts.ts';
+import { lookup } from '../base/net/dns.ts';
 import { exchange, type PeerTls } from '../base/net/http.ts';
 import type { LinkTrial } from '../core/model/takeover.ts';
 import { LOSSY_HANDSHAKES, TRIAL_BYTES, TRIAL_HANDSHAKES } from '../core/takeover/links.ts';
@@ -21,17 +24,32 @@ export async function tryLink(target: ProbeTarget, tls: PeerTls): Promise<LinkTr
   const url = new URL(PADDING_PATH, target.apiUrl);
   const stop = new AbortController();
   const transferring = transfer(url, tls, stop.signal);
-  const [daemon, postgres] = await Promise.all([
+  const [isPrompt, daemon, postgres] = await Promise.all([
+    closesPromptly(addressOf(url)),
     handshakes(addressOf(url), TRIAL_HANDSHAKES),
     handshakes(target, POSTGRES_HANDSHAKES),
   ]);
   const lostHandshakes = daemon.filter((reach) => reach === 'silent').length;
   if (lostHandshakes >= LOSSY_HANDSHAKES) stop.abort();
+  const transferred = await transferring;
   return {
     lostHandshakes,
     postgresAccepts: postgres.some((reach) => reach === 'answered' || reach === 'unknown'),
-    transfer: await transferring,
+    transfer: isPrompt || (transferred?.bytes ?? 0) >= TRIAL_BYTES ? transferred : null,
   };
+}
+
+/**
+ * A daemon that lacks processor time still answers on its open connections, but takes seconds to accept a new one. The
+ * transfer then brings nothing, exactly as on a link that drops large packets. This connection tells the two apart. It is
+ * queued just behind that of the transfer, carries no data, and ends as soon as the daemon has accepted it.
+ */
+function closesPromptly(address: Address): Promise<boolean> {
+  const socket = connect({ ...address, lookup, signal: AbortSignal.timeout(HANDSHAKE_MS) });
+  return once(socket.end().resume(), 'end').then(
+    () => true,
+    () => false,
+  );
 }
 
 function handshakes(address: Address, count: number): Promise<Reach[]> {
@@ -54,7 +72,7 @@ async function transfer(url: URL, tls: PeerTls, stop: AbortSignal): Promise<Link
     signal: AbortSignal.any([stop, timeout]),
   };
   await exchange(request, 2 * TRANSFER_MS, count).catch(() => undefined);
-  // An error or a short answer, as from Patroni or an earlier release, says nothing about the link.
+  // An error or a short answer, as from Patroni or a daemon without this path, says nothing about the link.
   const isMeasured = bytes >= TRIAL_BYTES || timeout.aborted;
   return isMeasured ? { bytes, ms: performance.now() - startedAt } : null;
 }

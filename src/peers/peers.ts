@@ -229,7 +229,7 @@ const StatusBody = z.object({
       disk_stalled: z.boolean().optional(),
       login_worked_ms: z.number().nonnegative().optional().catch(undefined),
       flush_ms: z.number().nonnegative().optional().catch(undefined),
-      cpu_wait_ms: z.number().nonnegative().optional().catch(undefined),
+      cpu_wait_ratio: z.number().nonnegative().optional().catch(undefined),
       replay: z.enum(REPLAY_OBSTACLES).optional().catch(undefined),
     })
     .optional(),
@@ -332,7 +332,7 @@ function answerOf(name: string, json: unknown): Answer {
       ...(tenure?.disk_stalled && { diskStalled: true }),
       ...(tenure?.login_worked_ms !== undefined && { loginWorkedMs: tenure.login_worked_ms }),
       flushMs: tenure?.flush_ms,
-      cpuWaitMs: tenure?.cpu_wait_ms,
+      cpuWaitRatio: tenure?.cpu_wait_ratio,
       receiving: tenure?.receiving ?? replication_state === 'streaming',
       ...(replay && { replay }),
     },

@@ -5,18 +5,18 @@ import type { LeaderReport } from '../core/model/takeover.ts';
 export const PADDING_PATH = '/health?padding';
 
 /** For the leader's answer to a standby's probe. */
-export function reportHeaders({ commitsHeld, cpuWaitMs }: LeaderReport): Record<string, string> {
+export function reportHeaders({ commitsHeld, cpuWaitRatio }: LeaderReport): Record<string, string> {
   return {
     ...(commitsHeld && { 'tenure-commits-held': 'true' }),
-    ...(cpuWaitMs !== undefined && { 'tenure-starved-ms': cpuWaitMs.toFixed(1) }),
+    ...(cpuWaitRatio !== undefined && { 'tenure-cpu-wait-ratio': cpuWaitRatio.toFixed(1) }),
   };
 }
 
 /** @param answer the beginning of an HTTP response */
 export function parseReport(answer: string): LeaderReport {
-  const starved = /^tenure-starved-ms: ([\d.]+)/im.exec(answer)?.[1];
+  const starved = /^tenure-cpu-wait-ratio: ([\d.]+)/im.exec(answer)?.[1];
   return {
     commitsHeld: /^tenure-commits-held:/im.test(answer),
-    ...(starved !== undefined && { cpuWaitMs: Number(starved) }),
+    ...(starved !== undefined && { cpuWaitRatio: Number(starved) }),
   };
 }

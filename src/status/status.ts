@@ -372,7 +372,7 @@ export class Status implements StatusSource {
   }
 
   /**
-   * The mean wait for a processor, if this leader would give way for that.
+   * The mean of `cpuWaitRatio`, if this leader would give way for that.
    * @param pace the present one, because the HA loop of a starved daemon may not have run for a long time
    */
   starvation(pace: Pace | undefined): number | undefined {
@@ -385,7 +385,7 @@ export class Status implements StatusSource {
       postgres: { ...seen, pace },
     };
     return degradationToLeaveFor(local, cluster)?.cause === 'starved'
-      ? pace.starved.cpuWaitMs
+      ? pace.starved.cpuWaitRatio
       : undefined;
   }
 

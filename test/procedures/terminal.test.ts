@@ -7,7 +7,7 @@ function scene(typed: string): { terminal: StreamTerminal; shown: () => string }
   const [input, output] = [new PassThrough(), new PassThrough()];
   input.end(typed);
   const terminal = new StreamTerminal({ input, output, errors: new PassThrough() });
-  return { terminal, shown: () => String(output.read() ?? '') };
+  return { terminal, shown: () => String(output.read(output.readableLength) ?? '') };
 }
 
 it('asks again until there is an answer, and takes the one in brackets for none', async () => {

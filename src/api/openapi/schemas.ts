@@ -58,10 +58,10 @@ export const nodeStatus = (): z.ZodType =>
         .optional()
         .describe("The time since the daemon's latest new login to PostgreSQL, if that worked."),
       flush_ms: z.number().optional().describe("The slowest of the daemon's latest disk flushes."),
-      cpu_wait_ms: z
+      cpu_wait_ratio: z
         .number()
         .optional()
-        .describe('How long the daemon waits for a processor each time that it wants one.'),
+        .describe('How many times as long the daemon waits for a processor as it runs.'),
       unarchived_files: z
         .number()
         .optional()

@@ -67,7 +67,7 @@ function advantage(
   cause: DegradationCause,
   { postgres: { pace, shortage } }: Observation,
   name: string,
-  { flushMs, cpuWaitMs, loginWorkedMs }: Answer,
+  { flushMs, cpuWaitRatio, loginWorkedMs }: Answer,
 ): string | null {
   const compared = (own: number | undefined, theirs: number | undefined): string | null =>
     isManyTimesFaster(theirs, own)
@@ -79,10 +79,10 @@ function advantage(
       return times && `this member's disk has been slow without being busy: a flush takes ${times}`;
     }
     case 'starved': {
-      const times = compared(pace?.starved?.cpuWaitMs, cpuWaitMs);
+      const times = compared(pace?.starved?.cpuWaitRatio, cpuWaitRatio);
       return (
         times &&
-        `this machine has lacked processor time, of which PostgreSQL uses little: each wait takes ${times}`
+        `this machine has lacked processor time, of which PostgreSQL uses little: each millisecond of work waits ${times}`
       );
     }
     case 'shortage':

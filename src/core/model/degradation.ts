@@ -20,8 +20,8 @@ export const DEGRADATION_SHARE = 0.4;
 const TIMES_FASTER = 5;
 
 /** False if either time is unknown (rule S4). */
-export function isManyTimesFaster(ms: number | undefined, thanMs: number | undefined): boolean {
-  return ms !== undefined && thanMs !== undefined && TIMES_FASTER * ms <= thanMs;
+export function isManyTimesFaster(time: number | undefined, than: number | undefined): boolean {
+  return time !== undefined && than !== undefined && TIMES_FASTER * time <= than;
 }
 
 /** Consecutive measurements that were all bad. */
@@ -35,12 +35,12 @@ export interface BadPeriod {
 export interface Pace {
   /** The slowest of the latest flushes to the WAL's disk. */
   readonly flushMs: number;
-  /** How long the daemon waits for a processor each time that it wants one. Absent: the kernel does not tell. */
-  readonly cpuWaitMs?: number;
+  /** How many times as long the daemon waits for a processor as it runs. Absent: the kernel does not tell. */
+  readonly cpuWaitRatio?: number;
   /** Every flush has been slow, although the device had little to do. `flushMs` is their mean. */
   readonly slowDisk?: BadPeriod & { readonly flushMs: number };
-  /** The daemon has mostly waited for a processor, although PostgreSQL used little. `cpuWaitMs` is the mean wait. */
-  readonly starved?: BadPeriod & { readonly cpuWaitMs: number };
+  /** The daemon has mostly waited for a processor, although PostgreSQL used little. `cpuWaitRatio` is the mean. */
+  readonly starved?: BadPeriod & { readonly cpuWaitRatio: number };
 }
 
 /** What a member publishes about faults that leave it running. An earlier release publishes none of it. */

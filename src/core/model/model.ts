@@ -56,7 +56,7 @@ export interface PeerFacts {
     readonly loginWorkedMs?: number;
     /** As in `Pace`. Absent: not measured yet, or the peer's version does not report them. */
     readonly flushMs?: number | undefined;
-    readonly cpuWaitMs?: number | undefined;
+    readonly cpuWaitRatio?: number | undefined;
     /** The peer has or may restart a walreceiver, so it could still acknowledge commits to a former leader. */
     readonly receiving: boolean;
     /** Absent if the peer has replayed all its WAL and nothing holds replay back. */

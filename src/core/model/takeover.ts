@@ -54,8 +54,8 @@ export type LinkFault = (typeof LINK_FAULTS)[number];
 export interface LeaderReport {
   /** The standby is to try its links. */
   readonly commitsHeld: boolean;
-  /** Present if it is starved and wants to give way: its mean wait for a processor. */
-  readonly cpuWaitMs?: number;
+  /** Present if it is starved and wants to give way: the mean of its `cpuWaitRatio`. */
+  readonly cpuWaitRatio?: number;
 }
 
 /** The leader has reported the fault itself, so it is alive. */

@@ -14,7 +14,7 @@ export interface StarvationWatchOptions {
   readonly leaderRevision: number;
   readonly hangMs: number;
   /** As in `Pace`. */
-  readonly ownCpuWaitMs: () => number | undefined;
+  readonly ownCpuWaitRatio: () => number | undefined;
   readonly onChange: (why: string) => void;
 }
 
@@ -47,10 +47,10 @@ export class StarvationWatch {
       : { leaderRevision, how: 'starved', heardAt, detectedAt };
   }
 
-  /** @param cpuWaitMs undefined: the leader has answered without the report */
-  heard(cpuWaitMs: number | undefined): void {
-    const { clock, hangMs, ownCpuWaitMs, onChange } = this.#options;
-    if (cpuWaitMs === undefined || !isManyTimesFaster(ownCpuWaitMs(), cpuWaitMs)) {
+  /** @param cpuWaitRatio undefined: the leader has answered without the report */
+  heard(cpuWaitRatio: number | undefined): void {
+    const { clock, hangMs, ownCpuWaitRatio, onChange } = this.#options;
+    if (cpuWaitRatio === undefined || !isManyTimesFaster(ownCpuWaitRatio(), cpuWaitRatio)) {
       this.stop();
       return;
     }

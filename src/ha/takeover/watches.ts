@@ -27,7 +27,7 @@ export interface WatchesOptions {
   readonly peers: Peers;
   readonly store: Pick<Store, 'read' | 'sendLargeRequest'>;
   readonly postgres: Pick<Postgres, 'observe' | 'suspension' | 'commitsWereHeld' | 'pace'>;
-  /** The mean wait for a processor, if this leader is starved and wants to give way. */
+  /** The mean of `cpuWaitRatio`, if this leader is starved and wants to give way. */
   readonly starvation?: () => number | undefined;
   /** False as soon as this member has released the key, even before the HA loop reads etcd again. */
   readonly holdsLeaderKey: () => boolean;
@@ -117,8 +117,8 @@ export class TakeoverWatches {
         reachesEtcdWell: () => this.#etcdTrial.passes(),
         onChange,
       });
-      const ownCpuWaitMs = (): number | undefined => this.#options.postgres.pace?.()?.cpuWaitMs;
-      this.#starvation = new StarvationWatch({ ...common, ownCpuWaitMs, onChange });
+      const ownCpuWaitRatio = (): number | undefined => this.#options.postgres.pace?.()?.cpuWaitRatio;
+      this.#starvation = new StarvationWatch({ ...common, ownCpuWaitRatio, onChange });
       this.#leader = new LeaderWatch({
         ...common,
         connect: (onClosed) => peers.probe(target, onClosed, (report) => this.#heard(report)),
@@ -128,9 +128,9 @@ export class TakeoverWatches {
     }
   }
 
-  #heard({ commitsHeld, cpuWaitMs }: LeaderReport): void {
+  #heard({ commitsHeld, cpuWaitRatio }: LeaderReport): void {
     this.#link?.heard(commitsHeld);
-    this.#starvation?.heard(cpuWaitMs);
+    this.#starvation?.heard(cpuWaitRatio);
   }
 
   probedBy(standby: string): LeaderReport {
@@ -141,8 +141,8 @@ export class TakeoverWatches {
     const commitsHeld =
       postgres.commitsWereHeld?.() === true &&
       (this.#otherStandbys().length > 1 || this.#etcdTrial.hasFailed());
-    const cpuWaitMs = starvation?.();
-    return { commitsHeld, ...(cpuWaitMs !== undefined && { cpuWaitMs }) };
+    const cpuWaitRatio = starvation?.();
+    return { commitsHeld, ...(cpuWaitRatio !== undefined && { cpuWaitRatio }) };
   }
 
   /** Another member has the leader key. On a sick network, the HA loop needs seconds to read that and stop the primary. */

@@ -22,9 +22,9 @@ export function kernelCounters(parts: Pick<Parts, 'instance' | 'postmaster'>): C
         bytes: SECTOR_BYTES * sum(rows.flatMap((columns) => [columns[5], columns[9]])),
       };
     },
-    cpuWaits() {
-      const [, waitedNs, count] = procFile('self/schedstat').split(' ').map(Number);
-      return waitedNs === undefined || !count ? null : { ms: waitedNs / 1e6, count };
+    daemonCpu() {
+      const [ranNs, waitedNs] = procFile('self/schedstat').split(' ').map(Number);
+      return !ranNs || waitedNs === undefined ? null : { ranMs: ranNs / 1e6, waitedMs: waitedNs / 1e6 };
     },
     postgresCpuMs() {
       // The last two of the four fields have the time of the children that have exited.

@@ -19,6 +19,12 @@ const KEPT = 3;
 
 /** The share of its time that a starved daemon spends waiting for a processor. */
 const STARVED_SHARE = 0.4;
+/**
+ * It also waits at least this many times as long as it runs. The share alone would accuse a daemon that has much to do
+ * on a host where every process waits a little: such a daemon waits up to ten times as long as it runs, and so
+ * would its successor. With 5 % of a core for the whole machine, the ratio is about a hundred.
+ */
+const STARVED_WAIT_RATIO = 20;
 const BUSY_CORES = 0.25;
 const CPU_SAMPLE_MS = 900;
 
@@ -26,8 +32,8 @@ const CPU_SAMPLE_MS = 900;
 export interface Counters {
   /** What the device has completed. */
   disk(device: number): { readonly requests: number; readonly bytes: number };
-  /** How long and how often the daemon has waited for a processor; null: unknown. */
-  cpuWaits(): { readonly ms: number; readonly count: number } | null;
+  /** How long the daemon has run, and how long it has waited for a processor; null: unknown. */
+  daemonCpu(): { readonly ranMs: number; readonly waitedMs: number } | null;
   postgresCpuMs(): number;
 }
 
@@ -36,7 +42,7 @@ interface Run<Work> {
   readonly since: number;
   readonly at: number;
   readonly count: number;
-  readonly totalMs: number;
+  readonly sum: number;
   readonly work: Work;
 }
 
@@ -46,7 +52,7 @@ export class PaceMeter {
   readonly #wake: (why: string) => void;
   #flushes: readonly number[] = [];
   #slowDisk: Run<ReturnType<Counters['disk']>> | null = null;
-  #cpu: { readonly at: number; readonly ms: number; readonly count: number } | null = null;
+  #cpu: { readonly at: number; readonly ranMs: number; readonly waitedMs: number } | null = null;
   #cpuWaits: readonly number[] = [];
   #starved: Run<number> | null = null;
 
@@ -79,9 +85,9 @@ export class PaceMeter {
     if (this.#flushes.length === 0) return {};
     const now = this.#clock.now();
     const flushMs = Math.max(...this.#flushes, now - (pendingSince ?? now));
-    const cpuWaitMs = this.#cpuWaits.length > 0 ? Math.max(...this.#cpuWaits) : undefined;
+    const cpuWaitRatio = this.#cpuWaits.length > 0 ? Math.max(...this.#cpuWaits) : undefined;
     return {
-      pace: { flushMs, ...(cpuWaitMs !== undefined && { cpuWaitMs }), ...this.#badPeriods() },
+      pace: { flushMs, ...(cpuWaitRatio !== undefined && { cpuWaitRatio }), ...this.#badPeriods() },
     };
   }
 
@@ -90,8 +96,8 @@ export class PaceMeter {
     const [disk, cpu] = [this.#slowDisk, this.#starved].map((run) => run && run.count > 1 && run);
     const period = ({ since, at }: Run<unknown>) => ({ since, forMs: at - since });
     return {
-      ...(disk && { slowDisk: { ...period(disk), flushMs: disk.totalMs / disk.count } }),
-      ...(cpu && { starved: { ...period(cpu), cpuWaitMs: cpu.totalMs / cpu.count } }),
+      ...(disk && { slowDisk: { ...period(disk), flushMs: disk.sum / disk.count } }),
+      ...(cpu && { starved: { ...period(cpu), cpuWaitRatio: cpu.sum / cpu.count } }),
     };
   }
 
@@ -107,37 +113,38 @@ export class PaceMeter {
         (unit) => (work[unit] - before.work[unit]) * 1000 >= BUSY_DISK[unit] * (at - before.at),
       );
     const since = isBusy ? at : at - ms;
-    this.#slowDisk = extended(isBusy ? null : before, { since, at, ms, work });
+    this.#slowDisk = extended(isBusy ? null : before, { since, at, value: ms, work });
   }
 
   /** Does nothing if the last measurement is recent. A starved daemon takes too long to finish a disk probe. */
   measureCpu(): void {
     const [last, at] = [this.#cpu, this.#clock.now()];
     if (last !== null && at - last.at < CPU_SAMPLE_MS) return;
-    const waits = this.#counters.cpuWaits();
-    this.#cpu = waits && { at, ...waits };
+    const totals = this.#counters.daemonCpu();
+    this.#cpu = totals && { at, ...totals };
     const before = this.#starved;
     this.#starved = null;
-    if (waits === null || last === null) return;
-    const ms = (waits.ms - last.ms) / Math.max(1, waits.count - last.count);
-    this.#cpuWaits = [...this.#cpuWaits, ms].slice(-KEPT);
-    if (waits.ms - last.ms < STARVED_SHARE * (at - last.at)) return;
+    if (totals === null || last === null) return;
+    const waitedMs = totals.waitedMs - last.waitedMs;
+    const ratio = waitedMs / Math.max(1, totals.ranMs - last.ranMs);
+    this.#cpuWaits = [...this.#cpuWaits, ratio].slice(-KEPT);
+    if (waitedMs < STARVED_SHARE * (at - last.at) || ratio < STARVED_WAIT_RATIO) return;
     const work = this.#counters.postgresCpuMs();
     const isBusy = before !== null && work - before.work >= BUSY_CORES * (at - before.at);
     const since = isBusy ? at : last.at;
-    this.#starved = extended(isBusy ? null : before, { since, at, ms, work });
+    this.#starved = extended(isBusy ? null : before, { since, at, value: ratio, work });
   }
 }
 
 function extended<Work>(
   run: Run<Work> | null,
-  { since, at, ms, work }: Omit<Run<Work>, 'count' | 'totalMs'> & { readonly ms: number },
+  { since, at, value, work }: Omit<Run<Work>, 'count' | 'sum'> & { readonly value: number },
 ): Run<Work> {
   return {
     since: run?.since ?? since,
     at,
     count: (run?.count ?? 0) + 1,
-    totalMs: (run?.totalMs ?? 0) + ms,
+    sum: (run?.sum ?? 0) + value,
     work,
   };
 }

@@ -7,8 +7,8 @@ import * as given from '../observations.ts';
 
 const period = { since: given.NOW - 6000, forMs: 6000 };
 const slowDisk: Pace = { flushMs: 700, slowDisk: { ...period, flushMs: 600 } };
-const starved: Pace = { flushMs: 3, starved: { ...period, cpuWaitMs: 40 } };
-const FAST = { flushMs: 4, cpuWaitMs: 0.2, loginWorkedMs: 3000 };
+const starved: Pace = { flushMs: 3, starved: { ...period, cpuWaitRatio: 40 } };
+const FAST = { flushMs: 4, cpuWaitRatio: 0.2, loginWorkedMs: 3000 };
 
 interface Scene {
   readonly local?: Partial<PostgresFacts>;

@@ -7,24 +7,25 @@ interface Second {
   readonly withoutDiskMs?: number;
   readonly requests?: number;
   readonly bytes?: number;
+  readonly ranMs?: number;
   readonly waitMs?: number;
   readonly postgresMs?: number;
 }
 
 function after(seconds: readonly Second[]) {
-  const total = { now: 0, requests: 0, bytes: 0, waitMs: 0, postgresMs: 0 };
+  const total = { now: 0, requests: 0, bytes: 0, ranMs: 0, waitMs: 0, postgresMs: 0 };
   const meter = new PaceMeter(
     { now: () => total.now },
     {
       disk: () => ({ requests: total.requests, bytes: total.bytes }),
-      cpuWaits: () => ({ ms: total.waitMs, count: total.now / 50 }),
+      daemonCpu: () => ({ ranMs: total.ranMs, waitedMs: total.waitMs }),
       postgresCpuMs: () => total.postgresMs,
     },
     () => undefined,
   );
   for (const { flushMs: ms = 2, withoutDiskMs = 0.1, ...work } of seconds) {
     total.now += 1000;
-    for (const unit of ['requests', 'bytes', 'waitMs', 'postgresMs'] as const)
+    for (const unit of ['requests', 'bytes', 'ranMs', 'waitMs', 'postgresMs'] as const)
       total[unit] += work[unit] ?? 0;
     meter.flushed({ device: 1, ms, withoutDiskMs });
   }
@@ -33,7 +34,7 @@ function after(seconds: readonly Second[]) {
 
 const times = (count: number, second: Second): Second[] => Array(count).fill(second);
 const SLOW = { flushMs: 500, requests: 5, bytes: 50_000 };
-const STARVED = { waitMs: 800, postgresMs: 30 };
+const STARVED = { ranMs: 20, waitMs: 800, postgresMs: 30 };
 
 describe('the pace of a machine', () => {
   it('has a slow disk from the start of the first slow flush', () => {
@@ -57,8 +58,12 @@ describe('the pace of a machine', () => {
   it('is starved if the daemon waits while PostgreSQL does little', () => {
     expect(after([{}, ...times(6, STARVED)])?.starved).toMatchObject({
       forMs: 6000,
-      cpuWaitMs: 40,
+      cpuWaitRatio: 40,
     });
+  });
+
+  it('is not starved if the daemon has much to do on a host where everything waits a little', () => {
+    expect(after(times(8, { ...STARVED, ranMs: 250, waitMs: 750 }))?.starved).toBeUndefined();
   });
 
   it('is not starved if PostgreSQL has the processors', () => {

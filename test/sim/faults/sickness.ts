@@ -15,7 +15,7 @@ type Apply = (target: FaultTarget, node: Node, fault: Fault) => Undo | undefined
 const FLUSHES_PER_MS = 0.1;
 
 const crawling = (amount: number): Speed => ({ ...FAST, flushMs: 200 + 1000 * amount });
-const starved: Speed = { ...FAST, cpuWaitMs: 40 };
+const starved: Speed = { ...FAST, cpuWaitRatio: 40 };
 
 export const SICKNESSES: Readonly<Record<SicknessKind, Apply>> = {
   'lossy machine': expecting('moves away', (target, node, { amount }) => {

@@ -6,17 +6,17 @@ import type { Machine } from '../world.ts';
 
 /** Between two disk probes, with the shipped `hang_timeout`. */
 const PROBE_MS = { primary: 1000, standby: 3300 };
-/** How often the daemon wants a processor, per ms. */
-const WAKEUPS = 0.02;
+/** The share of the time in which the daemon runs. */
+const RUNS = 0.02;
 
 export interface Speed {
   readonly flushMs: number;
-  readonly cpuWaitMs: number;
+  readonly cpuWaitRatio: number;
   /** The machine is slow because of the work that it does. */
   readonly busy: boolean;
 }
 
-export const FAST: Speed = { flushMs: 3, cpuWaitMs: 0.1, busy: false };
+export const FAST: Speed = { flushMs: 3, cpuWaitRatio: 0.1, busy: false };
 
 export class SimPace {
   /** The daemon measures. Only a schedule with a sickness turns that on, so that the others keep their order of events. */
@@ -30,10 +30,10 @@ export function watchPace(
   clock: Clock,
   wake: (why: string) => void,
 ): () => Pick<PostgresFacts, 'pace'> {
-  const totals = { requests: 0, waitMs: 0, wakeups: 0, postgresMs: 0 };
+  const totals = { requests: 0, waitMs: 0, ranMs: 0, postgresMs: 0 };
   const counters: Counters = {
     disk: () => ({ requests: totals.requests, bytes: 8192 * totals.requests }),
-    cpuWaits: () => ({ ms: totals.waitMs, count: totals.wakeups }),
+    daemonCpu: () => ({ ranMs: totals.ranMs, waitedMs: totals.waitMs }),
     postgresCpuMs: () => totals.postgresMs,
   };
   const meter = new PaceMeter(clock, counters, wake);
@@ -43,15 +43,15 @@ export function watchPace(
     for (;;) {
       const pauseMs = server.serves ? PROBE_MS.primary : PROBE_MS.standby;
       await clock.wait(pauseMs);
-      const { flushMs, cpuWaitMs, busy } = server.pace.speed();
+      const { flushMs, cpuWaitRatio, busy } = server.pace.speed();
       pendingSince = clock.now();
       await clock.wait(flushMs);
       pendingSince = null;
       const ms = pauseMs + flushMs;
       totals.requests += ms * (busy ? 2 : 0.005);
       totals.postgresMs += ms * (busy ? 1.5 : 0.03);
-      totals.wakeups += ms * WAKEUPS;
-      totals.waitMs += ms * WAKEUPS * cpuWaitMs;
+      totals.ranMs += ms * RUNS;
+      totals.waitMs += ms * RUNS * cpuWaitRatio;
       if (server.alive) meter.flushed({ device: 0, ms: flushMs, withoutDiskMs: 0 });
     }
   }
