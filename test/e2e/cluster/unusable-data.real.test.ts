@@ -62,7 +62,7 @@ it('names a zeroed pg_control in list, why and doctor', async () => {
   await expectOutput(primary, 'list', new RegExp(`data directory: ${first.name} \\(${cause}`));
   await expectOutput(primary, `why ${first.name}`, new RegExp(cause));
   await expectOutput(primary, 'doctor', new RegExp(`${cause}.* reinit .*${first.name}`));
-  expect(mark.since()).not.toMatch(/another cluster|replacing-data/);
+  expect(mark.since()).not.toMatch(/another cluster|own-data/);
   await reinitialize(first);
 });
 
