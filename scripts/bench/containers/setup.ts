@@ -1,4 +1,5 @@
 /** Types the tutorial on new systemd machines in each round, cuts the primary's power, and recovers from a second loss. */
+import { installOptional } from '../../../test/e2e/containers/cluster-checks.ts';
 import { type Machine, Machines } from '../../../test/e2e/containers/machines.ts';
 import { loginAt, moveEtcdLeader, Tutorial } from '../../../test/e2e/containers/tutorial.ts';
 import { query, waitFor } from '../../../test/support/lab/index.ts';
@@ -24,6 +25,7 @@ async function measure(machines: Machines, etcdLeader: string): Promise<Outcome>
   const tutorial = new Tutorial(machines);
   const primary = machines.get('db1');
   await tutorial.install();
+  await installOptional(machines.all);
   const setup = await secondsOf(async () => {
     await tutorial.follow('Start the first machine');
     await tutorial.follow('Join the other machines');

@@ -1,10 +1,10 @@
 /**
  * Types the manual on one cluster of systemd machines, with the settings that `init` gives it. Each part leaves the
- * cluster to the next, and the destructive ones come last. `-t ^NAME` runs one part on a cluster of its own.
+ * cluster to the next, except the first, and the destructive ones come last. `-t ^NAME` runs one part on a cluster of its own.
  */
 import { afterAll } from 'vitest';
 import { backups } from './journey/backups.ts';
-import { newMachines, removeMachines, withBackups, withoutBackups } from './journey/cluster.ts';
+import { beforeTutorial, removeMachines, withBackups, withoutBackups } from './journey/cluster.ts';
 import { damage } from './journey/damage.ts';
 import { gettingStarted } from './journey/getting-started.ts';
 import { leaving } from './journey/leaving.ts';
@@ -19,7 +19,7 @@ import { upkeep } from './journey/upkeep.ts';
 
 afterAll(removeMachines);
 
-part('getting-started', () => newMachines(4), gettingStarted);
+part('getting-started', beforeTutorial, gettingStarted);
 part('backups', withoutBackups, backups);
 part('monitoring', withBackups, monitoring);
 part('operations', withBackups, operations);

@@ -9,8 +9,10 @@ import { fill, match, type Step, stepsUnder } from './transcript.ts';
 
 /** These report a state that settles by itself, so a reader would also repeat them. */
 const REPORTS = /tenurectl (list|doctor)$/;
-/** Printed only while a step takes long, once a finding has lasted, or with some versions of etcd. */
-const OCCASIONAL = /^( +waiting:| +Since:|Warning: etcd) .*$/gm;
+/** Printed only while a step takes long, once a finding has lasted, or with some versions of etcd and PgBouncer. */
+const OCCASIONAL = /^( +waiting:| +Since:|Warning: (etcd|PgBouncer)) .*$/gm;
+/** The machines reach no mirror. They have these two as files, which `installOptional` installs where a test wants them. */
+const OPTIONAL_PACKAGES = ' pgbouncer pgbackrest';
 
 /** The page shows doctor on Debian 13, and says that it also warns about Debian 12's etcd. */
 function withoutOldEtcd(output: string): string {
@@ -45,11 +47,13 @@ export class Tutorial {
     return stepsUnder(here, heading);
   }
 
-  /** The page shows the installation once, for every machine. */
+  /** The page shows the installation once, for every machine. This leaves out the optional packages. */
   async install(machines = this.#machines.all): Promise<void> {
     const major = process.env.TENURE_TEST_POSTGRES;
     for (const step of this.steps('Install the packages')) {
-      const command = step.command.replace(' postgresql ', major ? ` postgresql-${major} ` : '$&');
+      const command = step.command
+        .replace(' postgresql ', major ? ` postgresql-${major} ` : '$&')
+        .replace(OPTIONAL_PACKAGES, '');
       await Promise.all(
         machines.map(({ name }) => this.#type({ ...step, command, machine: name })),
       );

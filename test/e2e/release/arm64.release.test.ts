@@ -21,7 +21,8 @@ it('installs, and makes its code caches', async () => {
 });
 
 it('runs init and join', async () => {
-  await tutorial.follow('Start the first machine');
+  // Unlike the tutorial's cluster, this one spares the emulator the backups and PgBouncer.
+  await db(1).run(`sudo tenurectl init --scope shop --address ${db(1).address} --stop-postgresql`);
   // Under emulation, the default rate of probes keeps a processor busy.
   await db(1).run(
     'sudo tenurectl edit-config --force --no-check --no-wait -s tenure.takeover_after=9s -s tenure.standby_timeout=20s',

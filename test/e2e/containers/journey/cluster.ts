@@ -63,17 +63,18 @@ export function pooled(machine: Machine): Promise<string> {
   );
 }
 
-async function switchToDb1(timeout: number): Promise<void> {
-  const leads = async (): Promise<boolean> => (await primaryBehind(db(1))) === db(1).address;
+const db1Leads = async (): Promise<boolean> => (await primaryBehind(db(1))) === db(1).address;
+
+export async function untilDb1MayLead(timeout = PATIENTLY.timeout): Promise<void> {
   const mayLead = async (): Promise<boolean> =>
-    (await leads()) || /would switch/.test(await ctl(1, 'switchover --dry-run --candidate db1'));
+    (await db1Leads()) || /would switch/.test(await ctl(1, 'switchover --dry-run --candidate db1'));
   await waitFor('db1 to be able to lead', timeout, mayLead, 500);
-  if (!(await leads())) await ctl(1, 'switchover --force --candidate db1');
 }
 
 /** The pages assume that db1 leads, and that both standbys stream. */
 export async function leadFromDb1(timeout = PATIENTLY.timeout): Promise<void> {
-  await switchToDb1(timeout);
+  await untilDb1MayLead(timeout);
+  if (!(await db1Leads())) await ctl(1, 'switchover --force --candidate db1');
   const bothStream = async (seen: (text: string) => void): Promise<boolean> => {
     const list = await ctl(1, 'list');
     seen(list);
@@ -99,23 +100,16 @@ async function create(init: string): Promise<void> {
   for (const number of [2, 3]) await joinThrough(db(1), db(number));
 }
 
-/** The tutorial ends with db4 in the place of db1, but the other pages show db1. */
-async function bringBackDb1(): Promise<void> {
-  await db(1).powerOn();
-  await stopsItself(db(1));
-  await ctl(1, 'leave --force');
-  await joinThrough(db(2), db(1));
-  await switchToDb1(PATIENTLY.timeout);
-  await ctl(4, 'leave --force');
+/** db1 to db4 have the tutorial's packages, and no cluster. */
+export async function beforeTutorial(): Promise<void> {
+  await newMachines(4);
+  await installOptional(machines.all);
 }
 
-/** db1 to db3 are a cluster, and db4 has only the tutorial's packages. */
-export async function withoutBackups(inherited: boolean): Promise<void> {
-  if (inherited) await bringBackDb1();
-  else {
-    await newMachines(4);
-    await create(INIT);
-  }
+/** db1 to db3 are a cluster, and db4 is a new machine. None of them has PgBouncer or pgBackRest. */
+export async function withoutBackups(): Promise<void> {
+  await newMachines(4);
+  await create(INIT);
   await leadFromDb1();
 }
 

@@ -1,10 +1,21 @@
-/** The tutorial, from `init` to the replacement of a dead machine. It also runs on other versions of Debian and PostgreSQL. */
+/** The tutorial, and then the replacement of a dead machine. It also runs on other versions of Debian and PostgreSQL. */
 import { rootCertificates } from 'node:tls';
 import { expect, it } from 'vitest';
 import { connect, guarantee, query, type SteadyWriter } from '../../../support/lab/index.ts';
-import { expectNoLostRow, primaryBehind, psql, standbys } from '../cluster-checks.ts';
+import { eventually, expectNoLostRow, primaryBehind, psql, standbys } from '../cluster-checks.ts';
 import { etcdctl, etcdStatus, etcdVoters, loginAt } from '../tutorial.ts';
-import { ctl, db, INIT, PATIENTLY, tutorial, writeThrough } from './cluster.ts';
+import {
+  ctl,
+  db,
+  INIT,
+  leadFromDb1,
+  PATIENTLY,
+  pooled,
+  tutorial,
+  untilDb1MayLead,
+  WITH_BACKUPS,
+  writeThrough,
+} from './cluster.ts';
 
 export function gettingStarted(): void {
   newCluster();
@@ -14,14 +25,15 @@ export function gettingStarted(): void {
 
 function newCluster(): void {
   it('is created by one command on each machine, and init can be repeated', async () => {
+    await tutorial.follow('Prepare the place for the backups');
     await tutorial.follow('Start the first machine');
-    expect(await ctl(1, INIT)).toContain('is already set up in cluster shop');
+    expect(await ctl(1, `${INIT} ${WITH_BACKUPS}`)).toContain('is already set up in cluster shop');
     await tutorial.follow('Join the other machines');
     expect(await etcdVoters(db(1))).toEqual(['db1', 'db2', 'db3']);
     expect((await etcdStatus(db(1))).leads).toBe(false);
   });
 
-  it('gives doctor nothing to report but the missing backups', async () => {
+  it('takes and tests a backup, and gives doctor nothing to report', async () => {
     await tutorial.follow('Check the cluster');
     expect(await standbys(db(1))).toEqual(['db2', 'db3']);
   });
@@ -33,6 +45,15 @@ function newCluster(): void {
     const otherCa = { ...plain, ssl: { ...ssl, ca: rootCertificates[0] ?? '' } };
     await expect(connect(otherCa)).rejects.toThrow(/self-signed certificate|unable to verify/);
     await expect(connect(plain)).rejects.toThrow(/no encryption/);
+  });
+
+  it("gets a database, which the application's role reaches through PgBouncer", async () => {
+    // Without a terminal, createuser reads the password and its repetition from its input.
+    await tutorial.follow("Create the application's database", undefined, (line) =>
+      line.includes('--pwprompt') ? `printf 'of-app\\nof-app\\n' | ${line}` : line,
+    );
+    const url = '"$(sudo tenurectl connection --driver libpq --pgbouncer -U app --dbname shop)"';
+    expect(await db(2).run(`PGPASSWORD=of-app psql ${url} -Atc 'SELECT user'`)).toBe('app');
   });
 
   it('takes a setting from any machine', async () => {
@@ -96,10 +117,23 @@ function lostMachine(): void {
     writing = await writeThrough(db(2), 'steady');
     await db(1).cutPower();
     await expectNoLostRow(db(2), writing);
+    await tutorial.follow('Try a failover');
   });
 
-  it('it is removed, and a fourth machine takes its place', async () => {
-    await tutorial.follow('Replace a dead machine');
+  it('it returns, and the tutorial ends with the cluster of the other pages', async () => {
+    await db(1).powerOn();
+    await untilDb1MayLead();
+    await tutorial.follow('Move the primary back');
+    expect(await primaryBehind(db(2))).toBe(db(1).address);
+    await leadFromDb1();
+    await expectNoLostRow(db(2), writing);
+  });
+
+  it('it is lost for good, and a fourth machine takes its place', async () => {
+    await db(1).cutPower();
+    await expectNoLostRow(db(2), writing);
+    await tutorial.follow('Replacing a dead machine', 'machines');
+    expect(await pooled(db(4))).toBe('42');
     expect(await etcdVoters(db(4))).toEqual(['db2', 'db3', 'db4']);
     const primary = await primaryBehind(db(4));
     for (const machine of [db(2), db(3), db(4)]) {
@@ -123,6 +157,6 @@ function lostMachine(): void {
     );
     await expectNoLostRow(primary, writing);
     expect(await primary.run('systemctl is-system-running')).toBe('running');
-    await tutorial.follow('Check the result');
+    await eventually(db(4), 'sudo tenurectl doctor', /would survive.* 0 errors, .* 0 incomplete/s);
   });
 }
