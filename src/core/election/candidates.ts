@@ -291,7 +291,11 @@ function tooFewVotes(situation: CandidateSituation): Candidacy | null {
   if (sync === null || !needsVotes(situation)) return null;
   const { needed, votes, missing } = ownBallot(situation, sync);
   if (votes.length >= needed) return null;
-  const of = `${votes.length} of ${needed} votes${votes.length > 0 ? ` (${votes.join(', ')})` : ''}`;
+  const lacking = needed - votes.length;
+  const condition =
+    lacking === 1
+      ? 'one more synchronous member must report that it has no later WAL'
+      : `${lacking} more synchronous members must report that they have no later WAL`;
   // With that many standbys answering, the election needs only time, and an override could lose commits.
   const answering = situation.peers.filter(
     ({ name, answer }) =>
@@ -300,7 +304,7 @@ function tooFewVotes(situation: CandidateSituation): Candidacy | null {
   const soon =
     answering.length >= needed && situation.leaderlessMs <= awaitOthersMs(situation.settings.ttlMs);
   return wait(
-    `only ${of} from members of /sync: ${[...missing, ...(soon ? [] : [MANUAL_FAILOVER_ADVICE])].join('; ')}`,
+    `this member may lack confirmed commits: ${condition}, but ${missing.join(', and ')}${soon ? '' : `; ${MANUAL_FAILOVER_ADVICE}`}`,
   );
 }
 

@@ -71,7 +71,7 @@ export function forecastFailover(
       .replace(`; ${MANUAL_FAILOVER_ADVICE}`, '')
       .replace(
         `${cluster.leader?.name} has no member key`,
-        `${cluster.leader?.name} would be lost`,
+        `${cluster.leader?.name} would be the primary that has failed`,
       );
     return { name, eligible: alone.eligible, reason };
   });

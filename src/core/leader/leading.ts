@@ -312,7 +312,7 @@ function failOverToSyncStandby(situation: Situation): Decision | null {
   return decision(
     observation,
     'lead.sync-hand-over',
-    `releasing the leader key: PostgreSQL is down, and ${candidate ?? 'the quorum in /sync'} has every acknowledged commit`,
+    `releasing the leader key: PostgreSQL is down, and ${candidate ?? 'one of the synchronous standbys'} has every acknowledged commit`,
     killAndResign({ ...resignation(observation), candidate }),
     SOON_MS,
   );

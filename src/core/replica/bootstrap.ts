@@ -388,7 +388,7 @@ function cloneWithoutLeader(situation: Situation): Decision | null {
 function trustedWithCommits({ observation, cluster }: Situation): string | null {
   const sync = activeSync({ settings: observation.settings, cluster });
   if (sync !== null && includesName(electors(sync), observation.name))
-    return '/sync says that this member has every acknowledged commit, which a backup may not; waiting for a leader (if all other data is lost, turn synchronous_mode off)';
+    return 'waiting for a leader to clone from: the cluster counts on this member to have every acknowledged commit, and a backup may lack some. If all other data are lost, turn synchronous_mode off';
   if (cluster.handover?.candidate === observation.name)
     return 'the last leader named this member as its successor, and a backup may lack its commits; waiting for a leader (if all other data is lost, restore on another member)';
   return null;

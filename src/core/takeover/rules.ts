@@ -205,7 +205,7 @@ function ownTally(voter: Voter): Tally {
   const { cluster, sql } = voter;
   const own = ownCandidacy(voter);
   if (typeof own === 'string') return { waitFor: own };
-  if (cluster.sync === null) return { waitFor: 'there is no /sync' };
+  if (cluster.sync === null) return { waitFor: 'etcd has no record of synchronous standbys' };
   const result = tally({ ...own, lsn: walPosition(sql) ?? 0 }, cluster, cluster.sync);
   if ('waitFor' in result) return result;
   const yields = whyYield(own, cluster, waitedMs(voter));

@@ -220,7 +220,7 @@ function removal(
       withCluster(layout, async (cluster) => {
         const snapshot = await cluster.read();
         const lines = [
-          `${name} leaves etcd, /sync, the replication slots and every HAProxy. If it runs, it stops its services. It keeps its data.`,
+          `${name} leaves etcd, the synchronous standbys, the replication slots and every HAProxy. If it runs, it stops its services. It keeps its data.`,
           ...demotionNotes(snapshot.registry, snapshot.voters, name),
           ...(entry ? await removalWarnings(cluster.machine, snapshot, entry) : []),
         ];
@@ -270,7 +270,7 @@ const hasLeft =
   (_cluster, { view }) => {
     if (view.members.some((one) => one.name === name))
       return `${name} still has its member key, which lasts for ttl after its daemon has stopped`;
-    return view.sync?.standbys.includes(name) ? `${name} is still in /sync` : null;
+    return view.sync?.standbys.includes(name) ? `${name} is still a synchronous standby` : null;
   };
 
 /** Holds once a voter that was turned into a learner has started again, unless its machine is down. */

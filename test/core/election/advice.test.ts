@@ -24,8 +24,9 @@ describe('when /sync allows no member to lead, the reason says', () => {
     const sync = { leader: 'n1', standbys: ['n2', 'n3'], quorum: 1 };
     const { rule, why } = decide(contender('quorum', sync, [silent]));
     expect(rule).toBe('campaign.race');
-    expect(why).toContain('0 of 1 votes');
-    expect(why).toContain('n1 has no member key; n3 does not answer: certificate has expired');
+    expect(why).toContain(
+      'one more synchronous member must report that it has no later WAL, but n1 has no member key, and n3 does not answer: certificate has expired',
+    );
     expect(why).toContain(OVERRIDE);
   });
 

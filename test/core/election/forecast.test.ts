@@ -77,7 +77,12 @@ describe('the failover forecast', () => {
 
   it.each<[string, ...Parameters<typeof forecast>]>([
     ['the cluster is paused', [], { paused: true }],
-    ['only 0 of 1 votes', [silent('n3')], { synchronousMode: 'quorum' }, sync(['n2', 'n3'], 1)],
+    [
+      'but n1 would be the primary that has failed, and n3 does not answer',
+      [silent('n3')],
+      { synchronousMode: 'quorum' },
+      sync(['n2', 'n3'], 1),
+    ],
     ['n3 is running as a primary', [peer('n3', 5000, { inRecovery: false })]],
     ['out of space', [], {}, { full: true }],
   ])('has no winner: %s', (reason, ...input) => {
