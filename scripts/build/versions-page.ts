@@ -31,7 +31,7 @@ export function versionsMarkdown(): string {
 ## PostgreSQL
 
 \`init\` takes the version that \`--postgres-version\` names. Otherwise it takes a supported one in \`PATH\`, or the newest supported
-one that is installed. \`join\` takes the cluster's. [Testing](../design/testing.md#the-newest-programs) says how to run the tests on the newest.
+one that is installed. \`join\` takes the cluster's.
 
 | Version | Tested builds | First pgBackRest that supports it |
 |---|---|---|
