@@ -4,16 +4,20 @@ import type { ClusterStatus } from '../protocol/cluster-status.ts';
 import { type Change, ChangeTimer, differences, withChange } from './changes.ts';
 import type { Context } from './context.ts';
 import {
+  type Condition,
   discarded,
   failover,
   failoverKey,
-  findingCondition,
+  incidentCondition,
   isolation,
   lockout,
 } from './events.ts';
-import { pendingFor, topicOf, withMessage } from './journal.ts';
+import { beganTogether, incidentsOf } from './incidents.ts';
+import { topicOf, withMessage } from './journal.ts';
+import type { ToldFinding } from './message.ts';
 import { isAuthor, type PeerState } from './peers.ts';
 import type { SharedJournal } from './shared-journal.ts';
+import { unknownWrites, type WriteReport, withWrites, writesOf } from './writes.ts';
 
 const IDLE_SYNC_MS = scaled(60_000);
 /** A member whose checks have not run for this long leaves the announcements to another. */
@@ -22,12 +26,16 @@ const STALE_MS = 60_000;
 const STARTING_MS = scaled(60_000);
 /** A new setting reaches all members at once, and each would take itself for the only one that has it. */
 const QUIET_START_MS = 4000;
+/** How long the message about an event waits for the checks to describe the cluster after it. */
+const AFTERMATH_MS = scaled(20_000);
 
 export class Announcer {
   readonly #context: Context;
   readonly #shared: SharedJournal;
   readonly #timer = new ChangeTimer();
   readonly #startedAt: number;
+  #status: ClusterStatus | null = null;
+  #failoversSeenAt = new Map<string, number>();
   #last: { readonly at: number; readonly readsEtcd: boolean } | null = null;
 
   constructor(context: Context, shared: SharedJournal) {
@@ -45,16 +53,46 @@ export class Announcer {
     return merits.reduce((rank, merit) => 2 * rank + Number(merit), 1);
   }
 
-  /** Every member writes the same message, and names the new primary as its author. */
+  get silent(): string[] {
+    const members = this.#status?.members ?? [];
+    return members.flatMap(({ name, state }) => (state === 'unknown' ? name : []));
+  }
+
+  observe(status: ClusterStatus): void {
+    this.#status = status;
+  }
+
+  /**
+   * Every member writes the same message, and names the new primary as its author. The message waits until the checks
+   * know what has become of the former primary, so that one message says it all.
+   */
   announceFailovers(): void {
     const shared = this.#shared;
+    const at = this.#context.clock.now();
+    const seenAt = this.#failoversSeenAt;
+    this.#failoversSeenAt = new Map();
     for (const record of this.#context.failovers()) {
       const { journal } = shared;
-      const now = Date.parse(record.at ?? '');
-      const isNew = now >= journal.startedAt && !topicOf(journal, failoverKey(record));
+      const key = failoverKey(record);
+      const isNew = Date.parse(record.at ?? '') >= journal.startedAt && !topicOf(journal, key);
       if (record.kind !== 'failover' || !isNew) continue;
-      const origin = { ...shared.origin(), author: record.to ?? '', now };
-      shared.update(withMessage(journal, failover(origin.cluster, record), origin));
+      const since = seenAt.get(key) ?? at;
+      this.#failoversSeenAt.set(key, since);
+      const status = this.#statusAfter(record.at);
+      const incident = (status?.leader?.name === record.to ? this.#conditions(status) : []).find(
+        ({ muted, content }) =>
+          !muted &&
+          content.machines?.includes(record.from ?? '') &&
+          beganTogether(String(content.finding?.since), record.at ?? ''),
+      );
+      const hasRejoined = status?.members.some(
+        (one) => one.name === record.from && one.replication?.upstream === record.to,
+      );
+      if (!incident && !hasRejoined && at - since < AFTERMATH_MS) continue;
+      const origin = { ...shared.origin(), author: record.to ?? '' };
+      const { content } = failover(origin.cluster, record, incident?.content);
+      const told = { key, content: withWrites(content, this.#writes(status)) };
+      shared.update(withMessage(journal, told, origin));
     }
   }
 
@@ -63,9 +101,14 @@ export class Announcer {
     const { cluster, name } = this.#context;
     for (const found of this.#context.discarded()) {
       const { journal } = shared;
-      const message = discarded(cluster, name, found);
-      if (Date.parse(found.at) >= journal.startedAt && !topicOf(journal, message.key))
-        shared.update(withMessage(journal, message, shared.origin()));
+      const { key, content } = discarded(cluster, name, found);
+      if (Date.parse(found.at) < journal.startedAt || topicOf(journal, key)) continue;
+      // A member that has just returned still has the view from its absence.
+      const status = this.#statusAfter(found.at);
+      const waited = this.#context.clock.wall().getTime() - Date.parse(found.at);
+      if (status === null && Math.abs(waited) < AFTERMATH_MS) continue;
+      const told = { key, content: withWrites(content, this.#writes(status)) };
+      shared.update(withMessage(journal, told, shared.origin()));
     }
   }
 
@@ -78,10 +121,22 @@ export class Announcer {
     if (this.#needsSync(status, at)) await shared.sync();
     const origin = shared.origin();
     const due = this.#timer.due(this.#differences(status), at, origin.now);
-    if (!isAuthor(own(), shared.peers)) return;
-    const changes = this.#isIsolated(status) ? this.#whileIsolated(due) : due;
-    if (changes.length > 0)
-      shared.update(changes.reduce((sum, one) => withChange(sum, one, origin), shared.journal));
+    if (due.length === 0 || !isAuthor(own(), shared.peers)) return;
+    const writes = this.#writes(status);
+    const changes = due.map((one) => ({ ...one, content: withWrites(one.content, writes) }));
+    shared.update(changes.reduce((sum, one) => withChange(sum, one, origin), shared.journal));
+  }
+
+  #statusAfter(time: string | null): ClusterStatus | null {
+    const status = this.#status;
+    return status && Date.parse(status.collectedAt) >= Date.parse(time ?? '') ? status : null;
+  }
+
+  #writes(status: ClusterStatus | null): WriteReport {
+    const { name } = this.#context;
+    if (status === null) return unknownWrites(`the checks of ${name} have not run since`);
+    const isOutside = this.#isIsolated(status) || lockout(status, name) !== null;
+    return isOutside ? unknownWrites(`${name} cannot see the cluster`) : writesOf(status);
   }
 
   #needsSync(status: ClusterStatus, now: number): boolean {
@@ -102,39 +157,32 @@ export class Announcer {
     return !status.etcd.reachable && this.#shared.reachesNobody && !isLockedOut;
   }
 
-  #differences(status: ClusterStatus): Change[] {
-    const { journal, unreachable } = this.#shared;
-    // To a locked-out member, a healthy cluster seems to be down.
-    const cause = lockout(status, this.#context.name);
-    if (cause) return differences(journal, [cause]).filter(({ key }) => key === cause.key);
-    // After a start without etcd, the status lacks the other members.
-    const knowsMembers = status.etcd.lastReadAt !== null;
-    const conditions = (status.health?.findings ?? []).map(findingCondition);
-    if (this.#isIsolated(status)) conditions.unshift(isolation(this.#context.name));
-    const down = status.members.flatMap(({ name, state }) => (state === 'unknown' ? name : []));
-    const isUnknown = ({ key, content }: Change): boolean =>
-      content.event === 'finding'
-        ? !knowsMembers || this.#isIsolated(status)
-        : [...unreachable, ...down].some((name) => isolation(name).key === key);
-    return differences(journal, conditions).filter(
-      (change) => change.kind !== 'better' || !isUnknown(change),
-    );
+  #conditions(status: ClusterStatus): Condition[] {
+    const { journal } = this.#shared;
+    return incidentsOf(journal, status.health?.findings ?? [], status.members).map((incident) => {
+      const topic = topicOf(journal, incident.key);
+      const isOpen = topic?.last.state === 'open' && !topic.silenced;
+      return incidentCondition(incident, status, isOpen ? topic.last : undefined);
+    });
   }
 
-  /**
-   * To a member without a network, everything else seems to be down. It must not queue those alarms for its return,
-   * so it announces them only after a receiver has accepted the message about its isolation.
-   */
-  #whileIsolated(due: readonly Change[]): Change[] {
-    const { journal, ownReceivers } = this.#shared;
-    const { key, content } = isolation(this.#context.name);
-    const isDelivered =
-      topicOf(journal, key)?.last.state === 'open' &&
-      ownReceivers.some((one) => pendingFor(journal, one).every((entry) => entry.key !== key));
-    if (!isDelivered) return due.filter((change) => change.key === key);
-    return due.map((change) => {
-      const details = [`Note: ${content.title}`, ...change.content.details];
-      return { ...change, content: { ...change.content, details } };
+  /** To a member that is locked out or has no network, a healthy cluster seems to be down. It reports only its own state. */
+  #differences(status: ClusterStatus): Change[] {
+    const { journal, unreachable, reachesNobody } = this.#shared;
+    const { name } = this.#context;
+    const own = lockout(status, name) ?? (this.#isIsolated(status) ? isolation(name) : null);
+    if (own) return differences(journal, [own]).filter(({ key }) => key === own.key);
+    const { lastReadAt } = status.etcd;
+    const isAway = (key: string): boolean =>
+      [...unreachable, ...this.silent].some((one) => isolation(one).key === key);
+    // A read of etcd takes longer to fail than a request to a member, so the isolation may not be known yet.
+    const mayComeFromIsolation = ({ since }: ToldFinding): boolean =>
+      reachesNobody && Date.parse(since) > Date.parse(lastReadAt ?? '');
+    return differences(journal, this.#conditions(status)).filter(({ key, kind, content }) => {
+      if (content.event !== 'finding') return !isAway(key);
+      // After a start without etcd, the status lacks the other members.
+      if (kind === 'cleared' || kind === 'milder') return lastReadAt !== null;
+      return !content.findings?.some(mayComeFromIsolation);
     });
   }
 }

@@ -1,15 +1,17 @@
 /** Compares the conditions with what was announced, and holds back short and flapping ones. No I/O. */
 import { scaled } from '../base/time-scale.ts';
 import type { Condition } from './events.ts';
+import { beganTogether, keyOf, toldIn } from './incidents.ts';
 import {
   type Journal,
   type Origin,
   recentOf,
   type Topic,
   withMessage,
+  withoutDelivery,
   withSilence,
 } from './journal.ts';
-import type { Content } from './message.ts';
+import type { Content, Message, ToldFinding } from './message.ts';
 
 /** A change must be seen again after this long. Members notice a finding at different times. */
 const SETTLE_MS = scaled(8000);
@@ -17,13 +19,19 @@ const SETTLE_MS = scaled(8000);
 const FLAPPING_MESSAGES = 5;
 const FIRST_HOLD_MS = scaled(2 * 60_000);
 const LONGEST_HOLD_MS = scaled(15 * 60_000);
-const LEVELS = { info: 0, warning: 1, error: 2 } as const;
+/** An incident that is ending passes through milder stages, which the all-clear makes obsolete. */
+const MILDER_MS = scaled(60_000);
+/** Whoever works on an incident needs to hear at once of a further error, but not of each warning that follows it. */
+const WIDER_MS = scaled(5 * 60_000);
 
 export interface Change {
   readonly key: string;
-  readonly kind: 'worse' | 'better' | 'silenced';
+  /** `wider`: an open incident has a further warning. `milder`: it continues without one of its errors or its first finding. */
+  readonly kind: 'worse' | 'wider' | 'milder' | 'cleared' | 'silenced';
   readonly topic: Topic | undefined;
   readonly content: Content;
+  /** Another message has told it, so it is only recorded. */
+  readonly isTold: boolean;
 }
 
 export function differences({ topics }: Journal, conditions: readonly Condition[]): Change[] {
@@ -33,23 +41,61 @@ export function differences({ topics }: Journal, conditions: readonly Condition[
     const { key, content } = condition;
     const topic = announced.get(key);
     const kind = kindOf(condition, topic);
-    return kind === null ? [] : [{ key, kind, topic, content }];
+    const isTold = topics.some((one) => isInFailover(one, content, topic));
+    return kind === null ? [] : [{ key, kind, topic, content, isTold }];
   });
   for (const topic of topics) {
-    const { event, state, title, finding } = topic.last;
+    const { event, state, title, finding, machines, at, id } = topic.last;
     if (state !== 'open' || present.has(topic.key)) continue;
-    const details = [`Announced at ${topic.last.at}, id ${topic.last.id}`];
-    const content: Content = { event, state: 'cleared', severity: 'info', title, details, finding };
-    changes.push({ key: topic.key, kind: 'better', topic, content });
+    const details = [`Announced at ${at}, id ${id}`];
+    const content: Content = {
+      ...{ event, state: 'cleared', severity: 'info' },
+      ...{ title, details, finding, machines },
+    };
+    const isTold = event === 'isolated' && topics.some((one) => isOtherSideOf(topic, one));
+    changes.push({ key: topic.key, kind: 'cleared', topic, content, isTold });
   }
   return changes;
 }
 
-function kindOf({ muted, content }: Condition, topic: Topic | undefined): Change['kind'] | null {
-  const before = topic === undefined || topic.silenced ? 0 : LEVELS[topic.last.severity];
-  if (muted) return muted === 'silence' && before > 0 ? 'silenced' : null;
-  if (LEVELS[content.severity] === before) return null;
-  return LEVELS[content.severity] > before ? 'worse' : 'better';
+/** Whether `candidate` is a failover whose message has described the incident as it is now. */
+function isInFailover(candidate: Topic, { findings }: Content, topic: Topic | undefined): boolean {
+  const { last } = candidate;
+  if (last.event !== 'failover' || (topic && topic.last.at > last.at)) return false;
+  return findings?.every((one) => toldIn(last, one)?.severity === one.severity) === true;
+}
+
+/** While a member is isolated, the others report that they have lost it. Their all-clear ends both reports. */
+function isOtherSideOf({ last: isolation }: Topic, { last }: Topic): boolean {
+  const [member = ''] = isolation.machines ?? [];
+  return (
+    last.event === 'finding' &&
+    last.machines?.includes(member) === true &&
+    (last.state === 'open'
+      ? beganTogether(String(last.finding?.since), isolation.at)
+      : last.at > isolation.at)
+  );
+}
+
+function kindOf({ key, muted, content }: Condition, topic?: Topic): Change['kind'] | null {
+  const isOpen = topic !== undefined && !topic.silenced && topic.last.state === 'open';
+  if (muted) return muted === 'silence' && isOpen ? 'silenced' : null;
+  if (!isOpen) return 'worse';
+  const { last } = topic;
+  const { findings = [] } = content;
+  // The first finding counts as told even if it has been away, because its all-clear was held back then.
+  const toldSeverity = (one: ToldFinding): Message['severity'] | undefined =>
+    keyOf(one) === key
+      ? (last.findings?.find((told) => keyOf(told) === key) ?? (last.findings ? undefined : last))
+          ?.severity
+      : toldIn(last, one)?.severity;
+  if (findings.some((one) => one.severity === 'error' && toldSeverity(one) !== 'error'))
+    return 'worse';
+  const hasEnded = (told: ToldFinding, index: number): boolean =>
+    (index === 0 || told.severity === 'error') &&
+    !findings.some((one) => keyOf(one) === keyOf(told) && one.severity === told.severity);
+  if (content.severity !== last.severity || last.findings?.some(hasEnded)) return 'milder';
+  return findings.some((one) => toldSeverity(one) === undefined) ? 'wider' : null;
 }
 
 /** How long an improvement must last after this many recent messages. */
@@ -59,8 +105,12 @@ function holdMs(messages: number): number {
   return Math.min(LONGEST_HOLD_MS, FIRST_HOLD_MS * 2 ** repeats);
 }
 
-function delayOf({ kind, topic, content }: Change, wallMs: number): number {
-  if (kind === 'better') return holdMs(recentOf(topic, wallMs).length);
+function delayOf({ kind, topic, content, isTold }: Change, wallMs: number): number {
+  const hold = holdMs(recentOf(topic, wallMs).length);
+  if (kind === 'cleared') return hold;
+  if (isTold) return 0;
+  if (kind === 'milder') return Math.max(hold, MILDER_MS);
+  if (kind === 'wider') return WIDER_MS;
   // The checks have already waited before they show a finding.
   return content.event === 'finding' ? 0 : SETTLE_MS;
 }
@@ -84,6 +134,7 @@ export class ChangeTimer {
 export function withChange(journal: Journal, change: Change, origin: Origin): Journal {
   const { key, kind, topic, content } = change;
   if (kind === 'silenced' && topic) return withSilence(journal, topic);
+  if (change.isTold) return withoutDelivery(journal, { key, content }, origin);
   const messages = recentOf(topic, origin.now).length + 1;
   const details = [...content.details];
   if (kind === 'worse' && messages >= FLAPPING_MESSAGES)

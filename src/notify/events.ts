@@ -6,45 +6,81 @@ import type { ClusterStatus } from '../protocol/cluster-status.ts';
 import { type FailoverRecord, totalMs } from '../protocol/failover-record.ts';
 import type { TrackedFinding } from '../protocol/health.ts';
 import { FAILOVER_RUNBOOK, ISOLATION_RUNBOOK } from '../protocol/runbooks.ts';
+import { type Incident, isMuted, keyOf, machinesOf, toldIn } from './incidents.ts';
 import type { Announcement } from './journal.ts';
-import { clipped, idOf, PROMPT } from './message.ts';
+import { type Content, clipped, idOf, type Message, PROMPT } from './message.ts';
 
 const TITLE_LENGTH = 500;
+/** Further findings of an incident get one line each. */
+const DESCRIBED_FINDINGS = 5;
 
 /** Something that lasts, and is announced when it begins and when it ends. */
 export interface Condition extends Announcement {
   readonly muted?: 'silence' | 'maintenance' | undefined;
 }
 
-function mutedBy({ silenced, maintenance }: TrackedFinding): Condition['muted'] {
-  if (silenced) return 'silence';
-  return maintenance === undefined ? undefined : 'maintenance';
-}
-
-export function findingCondition(finding: TrackedFinding): Condition {
-  const { id, member, subject = null, since, severity, problem, impact, remedy, runbook } = finding;
+/**
+ * The first finding gives the title. In an incident that was announced before, that is an error which is new.
+ * @param last the incident's last message, if it is open
+ */
+export function incidentCondition(
+  { key, findings: all }: Incident,
+  { members }: Pick<ClusterStatus, 'members'>,
+  last?: Message,
+): Condition {
+  const active = all.filter((one) => !isMuted(one));
+  const isNewError = (one: TrackedFinding): boolean =>
+    one.severity === 'error' && !(last && toldIn(last, one)?.severity === 'error');
+  const [first = all[0], ...others] = [...new Set([...active.filter(isNewError), ...active])];
+  const findings = [first, ...others];
+  const paragraphs = findings.slice(0, DESCRIBED_FINDINGS).flatMap(paragraphsOf);
+  const headline = (one: TrackedFinding): string => headlineOf(one, machinesOf(one, members));
+  const told = findings.map(({ id, member, subject = null, since, severity }) => {
+    return { id, member, subject, since, severity };
+  });
+  const { id, member, subject = null, since } = first;
+  const runbook = findings.find((one) => one.runbook)?.runbook;
+  const muted = all.some(({ silenced }) => silenced) ? 'silence' : 'maintenance';
   return {
-    key: JSON.stringify([id, member, subject]),
-    muted: mutedBy(finding),
+    key,
+    muted: active.length === 0 ? muted : undefined,
     content: {
       event: 'finding',
       state: 'open',
-      severity,
-      title: clipped(problem, TITLE_LENGTH),
+      severity: first.severity,
+      title: headline(first),
       details: [
-        `Finding: ${id}${member === null ? '' : ` on ${member}`}, since ${since}`,
-        `Impact: ${impact}`,
-        // Before the remedy, because a chat message that is too long loses its last lines.
-        ...(runbook ? [`Runbook: ${runbook}`] : []),
-        ...remedy.flatMap(({ text, command }) => [
-          `Remedy: ${text}`,
-          ...(command === null ? [] : [PROMPT + command]),
-        ]),
+        ...others.map((one) => `Also: ${headline(one)}`),
+        // Findings of one cause often have a step or a runbook in common.
+        ...[...new Map(paragraphs.map((lines) => [lines.join(), lines])).values()].flat(),
       ],
-      finding: { id, member, subject, since },
+      machines: [...new Set(findings.flatMap((one) => machinesOf(one, members)))],
+      finding: last?.finding ?? { id, member, subject, since },
+      findings: told,
       ...(runbook && { runbook }),
     },
   };
+}
+
+/** Many problems do not name their member, or give only an address. */
+function headlineOf({ problem }: TrackedFinding, machines: readonly string[]): string {
+  const unnamed = machines.filter((name) => !problem.includes(name));
+  return clipped(unnamed.length > 0 ? `${unnamed.join(', ')}: ${problem}` : problem, TITLE_LENGTH);
+}
+
+function paragraphsOf({ id, member, since, impact, runbook, remedy }: TrackedFinding): string[][] {
+  return [
+    [
+      `Finding: ${id}${member === null ? '' : ` on ${member}`}, since ${since}`,
+      `Impact: ${impact}`,
+    ],
+    // Before the remedy, because a chat message that is too long loses its last lines.
+    runbook ? [`Runbook: ${runbook}`] : [],
+    ...remedy.map(({ text, command }) => [
+      `Remedy: ${text}`,
+      ...(command === null ? [] : [PROMPT + command]),
+    ]),
+  ];
 }
 
 export function isolation(member: string): Condition {
@@ -56,21 +92,24 @@ export function isolation(member: string): Condition {
       severity: 'error',
       title: `${member} reaches neither etcd nor any other member.`,
       details: [
-        'Either its network has failed, or the other machines are down.',
+        'Either its network has failed, or the other machines are down. It reports nothing else until it reaches them.',
+        `Remedy: Find out on another machine whether the cluster works. If it does, repair the network of ${member}.`,
         `Runbook: ${ISOLATION_RUNBOOK}`,
       ],
+      machines: [member],
       runbook: ISOLATION_RUNBOOK,
     },
   };
 }
 
 /** Null unless the member is known to be outside the cluster now, and a message would say so. */
-export function lockout({ etcd, health }: ClusterStatus, member: string): Condition | null {
+export function lockout(status: ClusterStatus, member: string): Condition | null {
+  const { etcd, health } = status;
   const finding = health?.findings.find(
     (one) => one.id === 'certificates.locked-out' && one.member === member,
   );
-  if (etcd.reachable || !finding || finding.unverified || mutedBy(finding)) return null;
-  const { key, content } = findingCondition(finding);
+  if (etcd.reachable || !finding || finding.unverified || isMuted(finding)) return null;
+  const { key, content } = incidentCondition({ key: keyOf(finding), findings: [finding] }, status);
   const note = `Note: ${member} cannot see the cluster, and reports nothing else. It cannot clear this alert after it leaves.`;
   return { key, content: { ...content, details: [...content.details, note] } };
 }
@@ -78,7 +117,12 @@ export function lockout({ etcd, health }: ClusterStatus, member: string): Condit
 export const failoverKey = ({ timeline, at }: FailoverRecord): string =>
   `failover ${timeline} ${at}`;
 
-export function failover(cluster: string, record: FailoverRecord): Announcement {
+/** @param incident what is still wrong with the former primary, which then needs no message of its own */
+export function failover(
+  cluster: string,
+  record: FailoverRecord,
+  incident?: Content,
+): Announcement {
   const { from, to, cause, timeline, phases, bytesLost, bytesLostExact } = record;
   const durationMs = totalMs(phases);
   const seconds = (ms: number): string => `${(ms / 1000).toFixed(1)} s`;
@@ -92,14 +136,17 @@ export function failover(cluster: string, record: FailoverRecord): Announcement 
       id: idOf(cluster, failoverKey(record)),
       event: 'failover',
       state: null,
-      severity: 'warning',
+      severity: incident?.severity ?? 'warning',
       title: `Failover from ${from} to ${to}.`,
       details: [
         `Cause: ${cause ?? 'unknown'}`,
         `Duration: ${duration} (${phases.map(({ name, ms }) => `${name} ${seconds(ms)}`).join(', ')})`,
         `WAL that was not replicated: ${lost}`,
         `Runbook: ${FAILOVER_RUNBOOK}`,
+        ...(incident ? [`Also: ${incident.title}`, ...incident.details] : []),
       ],
+      machines: incident?.machines ?? (from === null ? [] : [from]),
+      ...(incident?.findings && { finding: incident.finding, findings: incident.findings }),
       runbook: FAILOVER_RUNBOOK,
       failover: { from, to, cause, timeline, durationMs, bytesLost, bytesLostExact },
     },

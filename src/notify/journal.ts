@@ -130,6 +130,11 @@ export function withSilence(journal: Journal, topic: Topic): Journal {
   return merged(journal, { topics: [{ ...topic, sequence: topic.sequence + 1, silenced: true }] });
 }
 
+/** Records a change that another message has already told. */
+export function withoutDelivery(journal: Journal, told: Announcement, origin: Origin): Journal {
+  return withMessage(journal, told, { ...origin, receivers: [] });
+}
+
 export function withDone(journal: Journal, { key, sequence, receivers }: Entry): Journal {
   const topic = topicOf(journal, key);
   const done = Object.fromEntries(receivers.map((receiver) => [receiver, sequence]));

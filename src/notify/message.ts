@@ -2,6 +2,17 @@
 import { createHash } from 'node:crypto';
 import { z } from 'zod';
 
+const toldFindingSchema = z.object({
+  id: z.string(),
+  member: z.string().nullable(),
+  subject: z.string().nullable().optional(),
+  since: z.string(),
+  severity: z.enum(['error', 'warning']),
+});
+
+/** Null: unknown. */
+const writesSchema = z.object({ work: z.boolean().nullable(), copies: z.int().nullable() });
+
 export const messageSchema = z.looseObject({
   id: z.string().regex(/^[\w-]+$/),
   event: z.string(),
@@ -12,12 +23,20 @@ export const messageSchema = z.looseObject({
   title: z.string(),
   details: z.array(z.string()),
   runbook: z.string().optional(),
+  writes: writesSchema.optional(),
+  /** The machines that its findings are about. */
+  machines: z.array(z.string()).optional(),
+  /** The finding that opened the incident. It is the same in all its messages. */
   finding: z.record(z.string(), z.unknown()).optional(),
+  /** All findings that this message describes. */
+  findings: z.array(toldFindingSchema).optional(),
   failover: z.record(z.string(), z.unknown()).optional(),
   discarded: z.record(z.string(), z.unknown()).optional(),
   dropped: z.int().optional(),
 });
 
+export type ToldFinding = z.infer<typeof toldFindingSchema>;
+export type Writes = z.infer<typeof writesSchema>;
 export type Message = z.infer<typeof messageSchema>;
 export type Content = Pick<
   Message,
@@ -27,7 +46,10 @@ export type Content = Pick<
   | 'title'
   | 'details'
   | 'runbook'
+  | 'writes'
+  | 'machines'
   | 'finding'
+  | 'findings'
   | 'failover'
   | 'discarded'
   | 'dropped'

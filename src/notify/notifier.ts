@@ -49,6 +49,7 @@ export class Notifier {
 
   observe(status: ClusterStatus): void {
     this.#status = status;
+    this.#announcer.observe(status);
   }
 
   settingsChanged(): void {
@@ -59,8 +60,8 @@ export class Notifier {
     const { cluster, name } = this.#context;
     const { journal, ownReceivers: receivers } = this.#shared;
     const failing = receivers.filter((one) => this.#attempts[one].failure !== null);
-    const { rank } = this.#announcer;
-    return { cluster, name, rank, receivers, failing, journal };
+    const { rank, silent } = this.#announcer;
+    return { cluster, name, rank, silent, receivers, failing, journal };
   }
 
   receivers(): ReceiverStatus[] {

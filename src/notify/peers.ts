@@ -15,6 +15,8 @@ const peerStateSchema = z.object({
   name: z.string(),
   /** The member with the highest rank announces the findings. */
   rank: z.number(),
+  /** The members that did not answer it in its last round of checks. 0.6.0 omits it. */
+  silent: z.array(z.string()).optional(),
   receivers: z.array(z.string()),
   /** The receivers whose last attempt failed. */
   failing: z.array(z.string()),
@@ -43,11 +45,30 @@ export async function askPeer(
   }
 }
 
-/** One member's view counts. Otherwise two members that disagree would open and clear a finding in turn. */
+/**
+ * One member's view counts. Otherwise two members that disagree would open and clear a finding in turn.
+ *
+ * When a link is broken, the members at its ends cannot agree with each other, and each takes the other for down. The
+ * member with the fewest broken links is therefore preferred to the primary: both ends reach it, and it sees the truth.
+ */
 export function isAuthor(own: PeerState, peers: readonly PeerState[]): boolean {
-  const [first] = [own, ...peers]
+  const all = [own, ...peers];
+  const brokenLinks = ({ name, silent = [] }: PeerState): number => {
+    if (all.some((one) => one.silent === undefined)) return 0;
+    const missing = all.filter((one) => one.silent?.includes(name)).map((one) => one.name);
+    return new Set([...silent, ...missing]).size;
+  };
+  // The lowest bit of a rank says that the member is the primary.
+  const sight = ({ rank }: PeerState): number => Math.floor(rank / 2);
+  const [first] = all
     .filter(({ receivers }) => receivers.length > 0)
-    .sort((a, b) => b.rank - a.rank || (a.name < b.name ? -1 : 1));
+    .sort(
+      (a, b) =>
+        sight(b) - sight(a) ||
+        brokenLinks(a) - brokenLinks(b) ||
+        b.rank - a.rank ||
+        (a.name < b.name ? -1 : 1),
+    );
   return first === own;
 }
 

@@ -30,6 +30,9 @@ export class Members {
   primary = 'db1';
   hasEtcd = true;
   cutOff = '';
+  /** Each is `FROM TO`. */
+  brokenLinks: string[] = [];
+  etcdReadAt = 'then';
   peerRequests = 0;
   answer: (attempt: Attempt) => 'ok' | 'down' | 'refuse' | 'hang' = () => 'ok';
   readonly #hasReadEtcd = new Set<string>();
@@ -56,7 +59,7 @@ export class Members {
       },
       askPeer: async (peer) => {
         this.peerRequests++;
-        if ([name, peer].includes(this.cutOff)) return 'unreachable';
+        if (!this.#reaches(name, peer)) return 'unreachable';
         return this.running.get(peer)?.peerState() ?? 'unreachable';
       },
       transport: {
@@ -93,13 +96,30 @@ export class Members {
     const reachable = this.hasEtcd && this.cutOff !== name;
     const findings = [...this.findings, ...(this.ownFindings[name] ?? [])];
     return {
-      etcd: { reachable, lastReadAt: this.#hasReadEtcd.has(name) ? 'then' : null },
+      source: name,
+      collectedAt: this.clock.wall().toISOString(),
+      leader: { name: this.primary },
+      etcd: { reachable, lastReadAt: this.#hasReadEtcd.has(name) ? this.etcdReadAt : null },
       members: this.#knownTo(name).map((one) => ({
         name: one,
+        ...this.#seenBy(name, one),
         notifications: this.running.get(one)?.receivers(),
       })),
       health: { checkedAt: 'now', findings },
     } as unknown as ClusterStatus;
+  }
+
+  #reaches(name: string, peer: string): boolean {
+    const isCut =
+      [name, peer].includes(this.cutOff) || this.brokenLinks.includes(`${name} ${peer}`);
+    return name === peer || (!isCut && this.running.has(peer));
+  }
+
+  #seenBy(name: string, member: string): object {
+    if (!this.#reaches(name, member)) return { state: 'unknown', server: null, replication: null };
+    const inRecovery = member !== this.primary;
+    const replication = inRecovery ? { upstream: this.primary, syncState: 'quorum' } : null;
+    return { state: 'running', server: { inRecovery }, replication };
   }
 
   #knownTo(name: string): string[] {

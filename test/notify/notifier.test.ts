@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { checkNotifications } from '../../src/health/checks/notifications.ts';
 import type { Facts } from '../../src/health/facts.ts';
 import { MAX_PENDING } from '../../src/notify/journal.ts';
@@ -7,12 +7,13 @@ import type { TrackedFinding } from '../../src/protocol/health.ts';
 import { Members, NAMES, SET } from './members.ts';
 
 const ISOLATED = 'db3 reaches neither etcd nor any other member.';
+const ALL_WELL = 'Writes on db1 work. New commits have 3 copies, on db1, db2 and db3.';
 let site: Members;
 
 const finding = (subject: string, more: Partial<TrackedFinding> = {}): TrackedFinding => ({
   id: 'slots.inactive',
   severity: 'warning',
-  member: 'db1',
+  member: null,
   subject,
   problem: subject,
   impact: 'WAL grows.',
@@ -76,14 +77,15 @@ it('names the runbook of a finding and of a failover, in the text and as a field
   );
 });
 
-it('sends a failover at once from the new primary, but no switchover or earlier failover', async () => {
+it('sends a failover from the new primary, but no switchover or earlier failover', async () => {
   site.kill('db1');
+  site.primary = 'db3';
   site.failovers = [
     record({ timeline: 4 }),
     record({ timeline: 3, kind: 'switchover' }),
     record({ at: new Date(0).toISOString() }),
   ];
-  await site.pass(1);
+  await site.pass(22);
   expect(site.delivered).toMatchObject([
     { sender: 'db3', failover: { timeline: 4, cause: 'the lease expired', durationMs: 1200 } },
   ]);
@@ -106,7 +108,7 @@ it('sends discarded commits once for all members that had them, and again if les
   await site.pass(120);
   expect(site.delivered).toMatchObject([
     { event: 'discarded', severity: 'warning', discarded: { member: 'db1', commits: 2 } },
-    { severity: 'error', details: ['No WAL is kept: the disk filled up.'] },
+    { severity: 'error', details: [ALL_WELL, 'No WAL is kept: the disk filled up.'] },
   ]);
 });
 
@@ -200,12 +202,12 @@ it('does not deliver the false alarms of a member that had no network', async ()
   expect(site.told).toEqual([`open ${ISOLATED}`, `cleared ${ISOLATED}`]);
 });
 
-it('sends from the last survivor', async () => {
+it('says only that it is isolated, as the last survivor too', async () => {
   site.kill('db1');
   site.kill('db2');
   site.hasEtcd = false;
   await show(60, finding('no primary'));
-  expect(site.told).toEqual([`open ${ISOLATED}`, 'open no primary']);
+  expect(site.delivered).toMatchObject([{ title: ISOLATED, writes: { work: null, copies: null } }]);
 });
 
 it('serves the command while the webhook hangs, and makes the webhook a finding', async () => {
@@ -264,6 +266,106 @@ it.each<[Partial<TrackedFinding>, boolean]>([
   site.cutOff = 'db3';
   site.ownFindings = { db3: [finding('no primary'), lockout] };
   await site.pass(120);
-  if (isAlone) expect(site.told).toEqual(['open locked out']);
-  else expect(site.told).toContain('open no primary');
+  expect(site.told).toEqual([isAlone ? 'open db3: locked out' : `open ${ISOLATED}`]);
+});
+
+describe('one incident', () => {
+  const now = (subject: string, more: Partial<TrackedFinding> = {}): TrackedFinding =>
+    finding(subject, { member: 'db2', since: site.clock.wall().toISOString(), ...more });
+  const ERROR = { severity: 'error', member: null } as const;
+
+  it('has one message for findings that begin together, and one all-clear after the last', async () => {
+    const [down, voter] = [now('down'), now('voter', { member: 'db3' })];
+    await show(30, down, voter);
+    await show(30, voter);
+    await show(60);
+    expect(site.told).toEqual(['open db2: down', 'cleared db2: down']);
+    expect(site.delivered[0]).toMatchObject({
+      details: expect.arrayContaining([ALL_WELL, 'Also: db3: voter']),
+      writes: { work: true, copies: 3 },
+      machines: ['db2', 'db3'],
+      findings: [{ subject: 'down' }, { subject: 'voter' }],
+    });
+  });
+
+  it('sends a further error at once, under the first finding, and further warnings later', async () => {
+    const down = now('down');
+    await show(30, down);
+    const [slot, alone] = [now('slot'), now('one copy', ERROR)];
+    await show(30, down, slot);
+    expect(site.told).toEqual(['open db2: down']);
+    await show(16, down, slot, alone);
+    expect(site.delivered[1]).toMatchObject({ title: 'one copy', finding: { subject: 'down' } });
+    const late = now('late');
+    await show(280, down, slot, alone, late);
+    expect(site.delivered).toHaveLength(2);
+    await site.pass(60);
+    expect(site.delivered[2]?.details).toContain('Also: db2: late');
+    await show(60);
+    expect(site.delivered.filter(({ state }) => state === 'cleared')).toHaveLength(1);
+  });
+
+  it('says when its error has ended and a warning stays', async () => {
+    const down = now('down');
+    await show(30, down, now('one copy', ERROR));
+    await show(90, down);
+    expect(site.told).toEqual(['open one copy', 'open db2: down']);
+  });
+
+  it('takes in neither a warning about another machine nor a later fault', async () => {
+    const first = now('a');
+    await show(30, first);
+    const other = now('b', { member: 'db3' });
+    await show(150, first, other);
+    await show(16, first, other, now('c'));
+    expect(site.told).toEqual(['open db2: a', 'open db3: b', 'open db2: c']);
+  });
+
+  it('is told with the failover that it has caused', async () => {
+    site.kill('db1');
+    site.primary = 'db3';
+    site.failovers = [record()];
+    await show(60, now('down', { member: 'db1' }));
+    site.start('db1');
+    await show(60);
+    expect(site.told).toEqual(['failover Failover from db1 to db3.', 'cleared db1: down']);
+    expect(site.delivered[0]).toMatchObject({
+      details: expect.arrayContaining(['Also: db1: down']),
+      writes: { work: true, copies: 2 },
+    });
+  });
+
+  it('has one all-clear when both sides of a cut have reported it', async () => {
+    site.cutOff = 'db3';
+    const down = now('down', { member: 'db3' });
+    site.ownFindings = { db1: [down], db2: [down], db3: [now('no primary', ERROR)] };
+    await site.pass(90);
+    site.cutOff = '';
+    site.ownFindings = {};
+    await site.pass(150);
+    expect(site.told).toEqual([`open ${ISOLATED}`, 'open db3: down', 'cleared db3: down']);
+  });
+
+  it('waits for a read of etcd on a member that reaches nobody', async () => {
+    site.etcdReadAt = site.clock.wall().toISOString();
+    site.brokenLinks = ['db3 db1', 'db3 db2', 'db1 db3', 'db2 db3'];
+    await site.pass(1);
+    site.ownFindings = { db3: [now('no primary', ERROR)] };
+    await site.pass(30);
+    expect(site.told).toEqual([]);
+    site.etcdReadAt = site.clock.wall().toISOString();
+    await site.pass(30);
+    expect(site.told).toEqual(['open no primary']);
+  });
+
+  it.each([[['db1 db2', 'db2 db1']], [['db2 db1', 'db3 db1']]])(
+    'has one author while the links %j are broken',
+    async (links) => {
+      site.brokenLinks = links;
+      await site.pass(15);
+      site.ownFindings = Object.fromEntries(NAMES.map((name) => [name, [finding(`of ${name}`)]]));
+      await site.pass(300);
+      expect(site.told).toEqual([`open of ${links.includes('db1 db2') ? 'db3' : 'db2'}`]);
+    },
+  );
 });

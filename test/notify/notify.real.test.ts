@@ -66,7 +66,7 @@ it('is set with one command, and tested through every daemon', async () => {
   });
 }, 400_000);
 
-it('reports a failover, also when its sender and etcd die, and then that there is no primary', async () => {
+it('reports a failover, also when its sender and etcd die, and then the survivor that it is isolated', async () => {
   // A member that has not heard of a delivery would repeat it, ahead of the failover.
   const knowsDeliveries = (journal: string) =>
     journal.includes('backup.not-configured') && JSON.parse(journal).journal.pending.length === 0;
@@ -83,7 +83,7 @@ it('reports a failover, also when its sender and etcd die, and then that there i
   const restartedAt = performance.now();
   await survivor.powerOn();
   await arrival(({ id, arrivedAt }) => id === first.id && arrivedAt > restartedAt);
-  await arrival(({ finding }) => finding?.id === 'failover.no-primary');
+  await arrival(({ event }) => event === 'isolated');
 }, 400_000);
 
 it('has repeated no open finding, and logged no URL', () => {

@@ -17,7 +17,12 @@ export class Receiver {
       const message = messageSchema.parse(body);
       const { event, state, finding, title, sender } = message;
       report.detail(`notified by ${sender}: ${state ?? event} ${finding?.id ?? ''} ${title}`);
-      this.#latest.set(JSON.stringify(finding ?? title, ['id', 'member', 'subject']), message);
+      // A failover's message opens the incident that it describes.
+      const opens = event === 'failover' && finding !== undefined;
+      this.#latest.set(JSON.stringify(finding ?? title, ['id', 'member', 'subject']), {
+        ...message,
+        ...(opens && { state: 'open' }),
+      });
     };
     this.#server.on('request', async (request, response) => {
       if (request.method === 'GET') this.heartbeats += 1;
@@ -39,8 +44,10 @@ export class Receiver {
   get open(): string[] {
     return [...this.#latest.values()]
       .filter(({ state }) => state === 'open')
-      .map(({ event, finding }) =>
-        [finding?.id ?? event, finding?.member, finding?.subject].join(' '),
+      .flatMap(({ event, findings }) =>
+        findings
+          ? findings.map(({ id, member, subject }) => [id, member, subject].join(' '))
+          : event,
       );
   }
 

@@ -84,7 +84,7 @@ export class HealthViews {
         this.messages.map((one) => [JSON.stringify(one.finding, ['id', 'member', 'subject']), one]),
       );
       return [...latest.values()].flatMap(
-        ({ state, finding }) => (state === 'open' && finding) || [],
+        ({ state, findings }) => (state !== 'cleared' && findings) || [],
       );
     },
     status: async () => (await this.status()).health.findings,
