@@ -20,7 +20,8 @@ fi
 rm -rf $work/pages site
 mkdir -p $work/pages
 cp -R scripts/site/vitepress $work/pages/.vitepress
-cp -R README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md docs $work/pages
+cp -R README.md CHANGELOG.md SECURITY.md docs $work/pages
+rm -r $work/pages/docs/contributing
 node $work/pages/.vitepress/prepare.mjs . $work/pages
 $work/node_modules/.bin/vitepress build $work/pages --outDir "$PWD/site" "$@"
 echo "docs:site: built site/; to read it: python3 -m http.server --bind 127.0.0.1 --directory site"
