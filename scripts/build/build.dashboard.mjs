@@ -1,11 +1,12 @@
-/** The Rolldown configuration of the dashboard: one script, one style sheet and the static files. */
+/** The Rolldown configuration of the dashboard: one script, one style sheet, the static files and the manual. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { notices } from './build.notices.mjs';
+import { renderManual } from './manual.ts';
 
 const SOURCE = 'src/dashboard';
 const STYLES = [
   'node_modules/uplot/dist/uPlot.min.css',
-  ...['base', 'layout', 'health', 'topology', 'panels'].map(
+  ...['base', 'layout', 'health', 'topology', 'panels', 'manual'].map(
     (name) => `${SOURCE}/styles/${name}.css`,
   ),
 ];
@@ -17,6 +18,7 @@ const assets = {
     emit('app.css', STYLES.map((file) => readFileSync(file, 'utf8')).join('\n'));
     for (const file of readdirSync(`${SOURCE}/static`))
       emit(file, readFileSync(`${SOURCE}/static/${file}`));
+    for (const [file, html] of renderManual('.')) emit(file, html);
   },
 };
 

@@ -29,6 +29,8 @@ done
 # Outside the build's folder, where a daemon that runs from the sources or from an earlier build finds it too.
 BUILD_FOLDER=$folder node_modules/.bin/node node_modules/rolldown/bin/cli.mjs -c scripts/build/build.dashboard.mjs --logLevel warn > /dev/null
 install -d dist/dashboard
+# Pages that the manual no longer has.
+for old in dist/dashboard/*; do [ -e "$folder/dashboard/${old##*/}" ] || rm -f "$old"; done
 mv -f "$folder"/dashboard/* dist/dashboard/
 rmdir "$folder/dashboard"
 # npm packs this build only.

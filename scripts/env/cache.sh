@@ -11,7 +11,7 @@ say() { echo "${0#*scripts/}: $* ($(($(date +%s) - began)) s)" >&2; }
 
 # What the images are made of, and what the packages have besides.
 image_inputs="Dockerfile .dockerignore $(sed -n 's/^!//p' .dockerignore)"
-package_inputs="$image_inputs deploy docs scripts/env/setup.sh .gitignore LICENSE README.md CHANGELOG.md SECURITY.md"
+package_inputs="$image_inputs deploy scripts/env/setup.sh .gitignore LICENSE README.md"
 
 # key_of TEXT FILES: a hash of TEXT and of the names, modes and contents of FILES, which may be folders.
 key_of() {

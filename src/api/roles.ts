@@ -13,6 +13,8 @@ export const ROUTE_ROLES: Readonly<Record<string, Role>> = {
   'GET /ui/app.js': 'anyone',
   'GET /ui/app.css': 'anyone',
   'GET /ui/icon.svg': 'anyone',
+  // The manual holds no data either, and a link cannot send the dashboard's login.
+  'GET /ui/manual': 'anyone',
 
   'GET /cluster': 'viewer',
   'GET /history': 'viewer',

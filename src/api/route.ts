@@ -75,6 +75,8 @@ export interface ReadRoute extends BaseRoute {
     readonly status: StatusSource;
     readonly operator?: Operator;
     readonly caller: Caller;
+    /** On a route with `subpaths`, the decoded part of the request's path below that of the route. */
+    readonly subpath?: string | undefined;
   }>;
   /** A wrong login is refused and rate-limited even where reads need none, because the answer reveals it. */
   readonly checksLogin?: true;

@@ -30,7 +30,12 @@ beforeAll(async () => {
   );
   for (const name of ['cli', 'machine', 'scan/reader/main'])
     await writeFile(join(checkout, 'src', `${name}.ts`), `console.log('${name}');`);
-  for (const path of ['src/client', 'scripts/build/client.mjs'])
+  for (const path of [
+    'src/client',
+    'scripts/build/client.mjs',
+    'scripts/build/manual.ts',
+    'src/api/dashboard/page-names.ts',
+  ])
     await cp(join(ROOT, path), join(checkout, path), { recursive: true });
   await writeFile(join(checkout, 'config.example.yaml'), '');
 });

@@ -2,6 +2,7 @@
 import { existsSync, globSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { anchorOf } from '../../scripts/build/manual.ts';
 
 interface Reference {
   readonly file: string;
@@ -24,12 +25,7 @@ function text(file: string): string {
 
 /** The anchors that GitHub derives from a page's headings. */
 function anchors(page: string): string[] {
-  return (text(page).match(/(?<=^#+ ).+/gm) ?? []).map((heading) =>
-    heading
-      .toLowerCase()
-      .replace(/[^\p{L}\p{N} _-]/gu, '')
-      .replaceAll(' ', '-'),
-  );
+  return (text(page).match(/(?<=^#+ ).+/gm) ?? []).map(anchorOf);
 }
 
 function references(sources: string[], pattern: RegExp): Reference[] {

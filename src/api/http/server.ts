@@ -315,7 +315,8 @@ function readHandler(
       : answering(options.status, route.view);
   return async (request, reply) => {
     const caller = callerOf(request.raw);
-    const answer = await route.handle({ ...options, caller }, request.query as Fields);
+    const subpath = (request.params as Readonly<Record<string, string>>)['*'];
+    const answer = await route.handle({ ...options, caller, subpath }, request.query as Fields);
     await queue.turn(request.raw.socket);
     return request.method === 'GET' ? send(reply, answer) : reply.code(answer.status).send();
   };

@@ -6,6 +6,7 @@ import type { Tone } from '../model/members.ts';
 import { areChecksRunning, isRaised } from '../model/verdict.ts';
 import { Command } from '../widgets/command.tsx';
 import { Icon } from '../widgets/icon.tsx';
+import { ManualLink } from '../widgets/manual-link.tsx';
 
 const TONES = {
   error: 'bad',
@@ -56,7 +57,7 @@ function Finding({ finding, now }: { finding: TrackedFinding; now: string }): VN
         </ul>
         {finding.runbook && (
           <p>
-            Runbook in the manual: <code>{finding.runbook}</code>
+            <ManualLink page={finding.runbook}>Open the runbook</ManualLink>
           </p>
         )}
         <p class="note">

@@ -98,13 +98,18 @@ it('fits the login, the verdict, a procedure, the last failover and a finding', 
   expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(PHONE.width);
 });
 
-it('names the runbook of a finding', async () => {
+it('opens the runbook of a finding without a login, and follows its links', async () => {
   const runbook = 'docs/incidents/disk-filling.md';
   json = { ...json, health: checked({ findings: [finding({ runbook })] }) };
-  await shows(
-    page.locator('[data-finding]'),
-    /Runbook in the manual: docs\/incidents\/disk-filling/,
-  );
+  await page.locator('[data-finding] summary').click();
+  const [manual] = await Promise.all([
+    page.waitForEvent('popup'),
+    page.getByRole('link', { name: 'Open the runbook' }).click(),
+  ]);
+  await shows(manual.locator('h1'), /disk/i);
+  expect(await manual.evaluate('document.documentElement.scrollWidth')).toBe(PHONE.width);
+  await manual.locator('main a[href*=".md#"]').first().click();
+  await manual.locator(':target').waitFor();
 });
 
 it.each(['with', 'without'])('copies a remedy %s the clipboard API', async (api) => {

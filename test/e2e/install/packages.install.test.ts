@@ -42,6 +42,7 @@ async function expectBootstrap(name: string, bin: string, root: string): Promise
   await guardIs(node, 'armed');
   await node.query('CREATE TABLE written ()');
   expect((await node.rest('/ui')).text).toContain('ui/app.js');
+  expect((await node.rest('/ui/manual/docs/incidents/etcd-down.md')).text).toContain('<h1');
   expect(readlinkSync(`/proc/${pid}/exe`)).toContain(`${root}/`);
   const list = async (): Promise<unknown> => {
     const args = ['-c', node.configFile, 'list', '-f', 'json'];
