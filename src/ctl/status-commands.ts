@@ -13,6 +13,7 @@ import { addressOf, checkChoice, type MemberChoice } from './member-selection.ts
 import { type ListFormat, printMembers } from './member-table.ts';
 import { otherSiteOf } from './sites/other-site.ts';
 import type { Column } from './table.ts';
+import { bestStatus, verdictLines } from './verdict.ts';
 
 const DEFAULT_WATCH_SECONDS = 2;
 /** A member that does not answer must not hold up the list. */
@@ -72,6 +73,13 @@ async function printCluster(
   const site = await otherSiteOf(session, view);
   if (site?.known) session.terminal.say(` ${otherSiteLine(site.value)}`);
   else if (site) session.terminal.say(` Other site: ${view.otherSite?.scope}, but ${site.why}`);
+  // The member keys say what each member believes, and a standby that receives nothing may still be `streaming`.
+  const members = view.members.filter(({ tenure }) => tenure);
+  if (members.length === 0) return;
+  const status = await bestStatus(session, members, view.leader?.name);
+  if (status === null)
+    session.terminal.say(' Health: unknown, because no member has sent its status');
+  for (const line of verdictLines(status?.health?.verdict)) session.terminal.say(` ${line}`);
 }
 
 function missing(): never {

@@ -4,12 +4,13 @@ import { within } from '../base/clock.ts';
 import { discardedText } from '../base/discarded-text.ts';
 import type { RuleId } from '../core/model/rules.ts';
 import { inProgress } from '../core/operations/job-progress.ts';
-import { clusterStatusOf, type State, stateOf } from '../peers/member-status.ts';
+import { type State, stateOf } from '../peers/member-status.ts';
 import { CtlError, NoClusterName } from '../procedures/errors.ts';
 import type { Described, Session } from '../procedures/session.ts';
 import type { ClusterStatus, MemberStatus } from '../protocol/cluster-status.ts';
 import { type Format, printRows } from './formats.ts';
 import { ETCD_WAIT_MS, type ListedMember, listMembers, type MemberList } from './member-list.ts';
+import { bestStatus, verdictLines } from './verdict.ts';
 
 export type Open = (clusters: readonly string[]) => Promise<readonly Session[]>;
 
@@ -36,7 +37,11 @@ export async function why(
     throw new CtlError(`${unknown} is not a member of cluster ${scope}${caveat}`);
   }
   const members = list.members.filter(({ name }) => names.length === 0 || names.includes(name));
-  const { answers, status } = await ask(session, list, members);
+  // Decisions come from the members themselves, which works with Patroni too.
+  const [answers, status] = await Promise.all([
+    Promise.all(members.map((member) => stateOf(session, member))),
+    bestStatus(session, list.members, list.leader?.name),
+  ]);
   const rows = await Promise.all(
     members.map(async (member, index) => {
       const reply = answers[index] ?? '';
@@ -91,35 +96,6 @@ function isListed({ members }: MemberList, name: string): boolean {
   return members.some((member) => member.name === name);
 }
 
-/**
- * Decisions come from the members themselves, which works with every version. The cluster status comes from the first
- * to answer that has one, so a hung member does not delay it.
- */
-async function ask(
-  session: Session,
-  list: MemberList,
-  members: readonly ListedMember[],
-): Promise<{ answers: (State | string)[]; status: ClusterStatus | null }> {
-  let status: Promise<ClusterStatus | null> = Promise.resolve(null);
-  const improve = async (
-    found: ClusterStatus | null,
-    member: ListedMember,
-  ): Promise<ClusterStatus | null> => {
-    // While etcd works, a member that is cut off from it has the worst view.
-    if (found !== null && (found.etcd.reachable || list.caveat !== null)) return found;
-    return (await clusterStatusOf(session, member)) ?? found;
-  };
-  const answers = await Promise.all(
-    members.map(async (member) => {
-      const reply = await stateOf(session, member);
-      if (typeof reply !== 'string' && reply.tenure)
-        status = status.then((found) => improve(found, member));
-      return reply;
-    }),
-  );
-  return { answers, status: await status };
-}
-
 type Row = readonly [name: string, ...(string | undefined)[]];
 
 function answeredRow({ name }: ListedMember, { role, state, tenure }: State): Row {
@@ -169,16 +145,22 @@ function failoverChance(status: ClusterStatus | null, name: string): string | un
 }
 
 function summary({ caveat }: MemberList, status: ClusterStatus | null): string[] {
-  const problems = [...(caveat === null ? [] : [caveat]), ...(status?.problems ?? [])];
-  const warnings = [...problems.map((problem) => `Warning: ${problem}`), ...discardedLines(status)];
+  const verdict = status?.health?.verdict;
+  const others = (status?.problems ?? []).filter((problem) => problem !== verdict?.headline);
+  const problems = [...(caveat === null ? [] : [caveat]), ...others];
+  const warnings = [
+    ...verdictLines(verdict),
+    ...problems.map((problem) => `Warning: ${problem}`),
+    ...discardedLines(status),
+  ];
   if (status === null) return warnings;
   if (!status.etcd.reachable) return [...warnings, 'Failover candidate: unknown'];
   const { members, failoverCandidate } = status;
-  const others = members.filter(({ name, promotion }) => promotion && name !== failoverCandidate);
+  const standbys = members.filter(({ name, promotion }) => promotion && name !== failoverCandidate);
   return [
     ...warnings,
     `Failover candidate: ${failoverCandidate ?? 'none'}`,
-    ...others.map(({ name }) => `  ${name} is ${failoverChance(status, name)}`),
+    ...standbys.map(({ name }) => `  ${name} is ${failoverChance(status, name)}`),
     ...takeoverLine(status),
     ...machineLossLine(status),
   ];

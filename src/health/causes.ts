@@ -5,6 +5,7 @@ import { kindOf } from './checks/index.ts';
 import { followsFromLogins, LOGIN_FAILED } from './checks/logins.ts';
 import { type Facts, type Finding, hostIn, statusOf, step } from './facts.ts';
 import { byKey } from './identity.ts';
+import { followsFromIsolation, ISOLATED } from './isolation.ts';
 import { isTimeout, SLOW, slowMembers } from './slow-members.ts';
 
 /** As an error, `etcd.unreachable` means that the member may have lost its lease. */
@@ -19,11 +20,11 @@ const isLateRead = (finding: Finding): boolean =>
 export const isSlowEtcd = ({ id, subject }: Finding): boolean =>
   id === 'etcd.slow' && subject === undefined;
 
-/** Whether `finding` tells nothing that `cause` does not. */
+/** Whether `finding` tells nothing that `cause` does not. A warning never stands for an error. */
 export function explains(facts: Facts, cause: Finding, finding: Finding): boolean {
+  if (cause.severity === 'warning' && finding.severity === 'error') return false;
   if (cause.id === SLOW) return followsFromSlowness(facts, finding);
   if (isSlowEtcd(cause)) return isLateRead(finding);
-  if (cause.severity === 'warning' && finding.severity === 'error') return false;
   return isPartOf(cause, finding) || CONSEQUENCES[cause.id]?.(facts, cause, finding) === true;
 }
 
@@ -74,6 +75,9 @@ const CONSEQUENCES: Readonly<Record<string, Follows>> = {
   'sites.no-primary': lacksRemoteStream,
   'failover.no-candidate': lacksStandby,
   'failover.no-synchronous-standby': lacksStandby,
+  'failover.single-copy': lacksStandby,
+  [ISOLATED]: followsFromIsolation,
+  'certificates.locked-out': followsFromIsolation,
   [LOGIN_FAILED]: followsFromLogins,
   'hba.replication-rejected': followsFromLogins,
   // These name what holds the connections.
@@ -137,7 +141,7 @@ export function byCause(
   const causes = all
     .filter((one) => !consequences.has(one))
     .map((cause) => {
-      const direct = cause === slowness ? [] : (effects.get(cause) ?? []);
+      const direct = cause === slowness || cause.id === ISOLATED ? [] : (effects.get(cause) ?? []);
       const ids = direct.flatMap((one) => [one, ...(effects.get(one) ?? [])]).map(({ id }) => id);
       const others = listed(ids.filter((id) => id !== cause.id));
       return others ? { ...cause, impact: `${cause.impact} It also explains ${others}.` } : cause;
@@ -178,10 +182,11 @@ const listed = (values: readonly (string | null | undefined)[]): string =>
 function slowCluster(facts: Facts, findings: readonly Finding[]): Finding | null {
   const slow = slowMembers(facts);
   if (slow.length === 0) return null;
+  const explained = findings.filter((one) => followsFromSlowness(facts, one));
   const others = listed(findings.filter(isLateAnswer).map(({ id }) => id));
   return {
     id: SLOW,
-    severity: 'warning',
+    severity: explained.some(({ severity }) => severity === 'error') ? 'error' : 'warning',
     member: null,
     problem: `Requests to ${listed(slow)} time out, although no lease of theirs has expired.${others && ` The same timeouts explain ${others}.`}`,
     impact:

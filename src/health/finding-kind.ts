@@ -13,8 +13,16 @@ export interface FindingKind {
    */
   readonly endangersFailover?: boolean;
 
-  /** Load or a start causes it for a while, so it counts only after a minute. `under-load`: if all members answer. */
-  readonly passes?: 'always' | 'under-load';
+  /** As an error, it means that the applications' writes wait or fail. The verdict says so. */
+  readonly stopsWrites?: 'wait' | 'fail';
+  /** Its problem's first sentence ends with the time at which it began. */
+  readonly statesSince?: true;
+
+  /**
+   * Load or a start causes it for a while, so it counts only after a minute. `under-load`: if all members answer.
+   * `at-a-start`: if a member is starting or being rewound.
+   */
+  readonly passes?: 'always' | 'under-load' | 'at-a-start';
   /** The same while the members or etcd are slow. */
   readonly passesWhileSlow?: true;
   /** It reports one request from one member, so a timeout may only mean slowness. */
@@ -26,17 +34,20 @@ export interface FindingKind {
 
   /**
    * The planned absence that explains it: its member's PostgreSQL is stopped or catching up; its member's machine is off
-   * or restarts its services; or any members are away, and all others serve.
+   * or restarts its services; any members are away, and all others serve; or every standby that could confirm commits is away.
    */
-  readonly causedBy?: 'server-away' | 'machine-away' | 'fewer-standbys';
+  readonly causedBy?: 'server-away' | 'machine-away' | 'fewer-standbys' | 'no-standby';
   /** No absence explains it as an error, when it reports a disk that fills or a daemon without any etcd. */
   readonly errorIsFault?: true;
   /** It is reported on the member that sees the fault, and its subject identifies the absent one. */
   readonly subjectIs?: 'slot' | 'address';
   /** The kinds of procedure that explain it while their command runs. */
   readonly workedOnBy?: readonly string[];
-  /** It only says that this maintenance waits for the operator's `--finish`. */
+  /** As a warning, it only says that this maintenance waits for the operator's next command. */
   readonly openStep?: string;
 }
 
 export type FindingKinds = Readonly<Record<string, FindingKind>>;
+
+/** A changed setting or an updated package is the first half of a rolling restart. */
+export const RESTART_PENDING = 'A restart is pending';

@@ -2,6 +2,7 @@
 import { slotName } from '../core/model/names.ts';
 import type { ClusterStatus, MemberStatus } from '../protocol/cluster-status.ts';
 import type { Finding } from '../protocol/health.ts';
+import { mayConfirm } from './checks/copies.ts';
 import { kindOf } from './checks/index.ts';
 import { hostIn } from './facts.ts';
 
@@ -45,7 +46,7 @@ export function explain(
   });
   if (raised || now - since > LONGEST_MS) return explainByAbsence(finding, status, drains);
   return (
-    kindOf(finding.id).openStep ??
+    (finding.severity === 'warning' ? kindOf(finding.id).openStep : undefined) ??
     explainByProcedure(finding, status) ??
     explainByAbsence(finding, status, [...drains, ...absences(status)])
   );
@@ -112,6 +113,12 @@ function explainByAbsence(
     const serves = ({ server, replication, state }: MemberStatus): boolean =>
       server !== null && (replication === null || state === 'streaming');
     return others.every(serves) ? away[0]?.text : undefined;
+  }
+  if (causedBy === 'no-standby') {
+    const left = members.filter(
+      ({ name }) => name !== leader?.name && !away.some((one) => one.name === name),
+    );
+    return left.some(mayConfirm) ? undefined : away[0]?.text;
   }
   if (severity === 'error' && errorIsFault) return undefined;
   return away.find(

@@ -14,6 +14,7 @@ import { knowsCommitSettings, WEAK_COMMIT_IDS } from './checks/commits.ts';
 import { kindOf } from './checks/index.ts';
 import { failedLoginOf, refusedChecksOf } from './checks/refusals.ts';
 import { diagnosticsOf, type Facts, hostIn, mayBePrimary, statusOf } from './facts.ts';
+import { isIsolated } from './isolation.ts';
 import { isLockedOut, lacksQuorum } from './quorum-loss.ts';
 import { mayServe, SLOW } from './slow-members.ts';
 
@@ -37,6 +38,8 @@ const NO_QUORUM: Resilience = {
 
 export function resilienceOf(facts: Facts, findings: readonly Finding[]): Resilience {
   if (isLockedOut(facts)) return unknown('the CA was replaced without this machine');
+  if (facts.status.known && isIsolated(facts))
+    return unknown(`${facts.status.value.source} is isolated`);
   if (lacksQuorum(facts)) return NO_QUORUM;
   if (!facts.status.known) return unknown(facts.status.why);
   const status = facts.status.value;

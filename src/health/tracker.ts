@@ -9,6 +9,7 @@ import { kindOf } from './checks/index.ts';
 import type { Evidence } from './evidence.ts';
 import { allFindings } from './examine.ts';
 import { findingKey } from './identity.ts';
+import { mayBeIsolated } from './isolation.ts';
 import { explain } from './maintenance.ts';
 import { SLOW } from './slow-members.ts';
 
@@ -150,6 +151,8 @@ export class Tracker {
     const costly = evidence.isCostly(key);
     const finding: TrackedFinding = {
       ...found,
+      // Slowness explains another error in each round, which must not change its severity each time.
+      ...(key === SLOW_KEY && before?.finding.severity === 'error' && { severity: 'error' }),
       since: new Date(since).toISOString(),
       ...(costly && { costly }),
     };
@@ -195,8 +198,9 @@ function timesAfter(before: Entry | undefined, at: number, passedMs: number | nu
 function hasLasted(
   finding: TrackedFinding,
   { suspectAt, unexplainedMs, passingAt }: Times,
-  { at, diagnosedAt }: Observation,
+  { at, diagnosedAt, status }: Observation,
 ): boolean {
+  if (mayBeIsolated(status)) return false;
   const passing = passingAt !== undefined && at - passingAt < BRIEF_MS;
   if (unexplainedMs < (passing ? PASSING_MS : BRIEF_MS)) return false;
   if (!finding.costly) return true;
@@ -218,6 +222,8 @@ function mayPass(
     state === 'restarting' ||
     // A former primary stays stopped until its successor is promoted.
     (clusterState === 'failover_in_progress' && state !== 'unknown');
+  if (kindOf(id).passes === 'at-a-start')
+    return members.some((one) => isBusy(one) || one.job?.kind === 'rewind');
   if (kindOf(id).passes === 'under-load')
     return members.every((one) => one.server !== null || isBusy(one));
   if (id === 'failover.no-primary')

@@ -15,6 +15,7 @@ import { NO_REPORT_YET } from '../protocol/problem-texts.ts';
 import { silencesInForce } from '../protocol/silences.ts';
 import type { Snapshot } from '../status/status.ts';
 import { type Collected, type CollectedMember, sampledAt } from './collected.ts';
+import { commitCopies } from './commit-copies.ts';
 import { addressesOf } from './expected-members.ts';
 import { membersOf } from './procedure-members.ts';
 import { forecastOf } from './promotions.ts';
@@ -32,6 +33,7 @@ export function buildStatus(collected: Collected): ClusterStatus {
   const reachable = readsEtcd(snapshot, collected.etcdReadFailed);
   const forecast = forecastOf(collected, reachable);
   const promotions = new Map(forecast.members.map(({ name, ...promotion }) => [name, promotion]));
+  const copies = commitCopies(collected);
   const status = {
     scope: snapshot.scope,
     source: snapshot.name,
@@ -46,6 +48,7 @@ export function buildStatus(collected: Collected): ClusterStatus {
     ttlMs: snapshot.settings.ttlMs,
     paused: snapshot.paused,
     ...modesOf(snapshot),
+    ...(copies !== null && { commitCopies: copies }),
     failoverCandidate: forecast.winner,
     ...takeoverOf(snapshot, reachable),
     ...procedureOf(snapshot),

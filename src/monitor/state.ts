@@ -4,12 +4,12 @@ import { HAS_DAMAGED_DATA, isDamaged } from '../core/model/damage.ts';
 import { DEGRADATION_TEXTS } from '../core/model/degradation.ts';
 import { waitsForDelay } from '../core/model/delayed-standby.ts';
 import { describePromotionObstacle } from '../core/model/promotion-obstacle.ts';
-import {
-  type ClusterState,
-  type ClusterStatus,
-  type FaultId,
-  hasSynchronousState,
-  type MemberStatus,
+import { parseTags } from '../core/model/tags.ts';
+import type {
+  ClusterState,
+  ClusterStatus,
+  FaultId,
+  MemberStatus,
 } from '../protocol/cluster-status.ts';
 import {
   ARCHIVE_COMMAND,
@@ -18,7 +18,7 @@ import {
   UNUSABLE_LOGICAL_SLOT,
 } from '../protocol/problem-texts.ts';
 import { type Collected, primaryOf } from './collected.ts';
-import { whyCommitsWait } from './waiting-commits.ts';
+import { commitsWait, whyCommitsWait } from './waiting-commits.ts';
 
 /** How long the state is `failover_complete`. */
 const COMPLETE_MS = 15_000;
@@ -137,7 +137,8 @@ function* degradationProblems({ snapshot: { cluster } }: Collected): Generator<P
   }
 }
 
-function* clusterProblems({ snapshot }: Collected, status: Built): Generator<Problem> {
+function* clusterProblems(collected: Collected, status: Built): Generator<Problem> {
+  const { snapshot } = collected;
   const { etcd, leader, members, source } = status;
   if (etcd.lastReadAt === null)
     yield [
@@ -167,11 +168,29 @@ function* clusterProblems({ snapshot }: Collected, status: Built): Generator<Pro
     yield ['failover.no-primary', `the leader ${leader.name} has no member key`];
   else if (awaitsPromotion(holder))
     yield ['failover.no-primary', `the leader ${leader.name} is in recovery`];
-  else if (holder.server && status.synchronousMode !== 'off' && !members.some(hasSynchronousState))
-    yield [
+  else if (holder.server?.inRecovery === false && status.commitCopies === 1)
+    yield* unconfirmedCommits(collected, status, holder.name);
+}
+
+/** No standby confirms the commits, so they either wait or have one copy. */
+function* unconfirmedCommits(
+  collected: Collected,
+  { members, synchronousMode, synchronousModeStrict }: Built,
+  primary: string,
+): Generator<Problem> {
+  if (synchronousModeStrict || commitsWait(collected))
+    return yield [
       'failover.no-synchronous-standby',
-      'synchronous_mode is enabled, but no standby is synchronous',
+      `commits on ${primary} wait, because no standby is synchronous`,
     ];
+  const hasStandbys = members.some(
+    ({ name, tags }) => name !== primary && !parseTags(tags).nostream,
+  );
+  // Asynchronous replication is a choice, as long as the commits reach a standby at all.
+  const isAsChosen =
+    synchronousMode === 'off' && members.some((one) => one.replication?.upstream === primary);
+  if (hasStandbys && !isAsChosen)
+    yield ['failover.single-copy', `commits exist only on ${primary}`];
 }
 
 function* logicalSlotProblems(
@@ -204,6 +223,8 @@ function* memberProblems(collected: Collected, member: MemberStatus): Generator<
   // The cluster does not rely on a drained standby, and its machine is expected to go down.
   if (member.drained) yield ['note', `${name} is drained`];
   if (member.drained && name !== collected.snapshot.cluster?.leader?.name) return;
+  const wait = whyCommitsWait(collected, member);
+  if (wait !== null) yield ['failover.commits-wait', `${name}: ${wait}`];
   const obstacle = key?.tenure?.promotionObstacle;
   if (obstacle)
     yield ['failover.not-promotable', `${name}: ${describePromotionObstacle(obstacle)}`];
@@ -226,8 +247,6 @@ function* memberProblems(collected: Collected, member: MemberStatus): Generator<
     yield key && waitsForDelay(key)
       ? ['note', `${name} streams again once it has replayed its delayed WAL`]
       : ['failover.not-streaming', `${name}: the standby is not streaming`];
-  const commitsWait = hasSynchronousState(member) ? whyCommitsWait(collected, member) : null;
-  if (commitsWait !== null) yield ['failover.commits-wait', `${name}: ${commitsWait}`];
   if (report?.server?.replayPaused) yield ['note', `${name}: WAL replay is paused`];
   const seconds = Math.round(replication.lagSeconds ?? 0);
   const farBehind = (replication.lagBytes ?? 0) > collected.snapshot.settings.maximumLagOnFailover;

@@ -1,10 +1,12 @@
-/** Finds the standbys whose replay holds up commits, as it can with `synchronous_commit = remote_apply`. Pure. */
+/** Finds the standbys that hold up commits, because they do not flush them or do not replay them. Pure. */
 import { nameKey } from '../core/model/names.ts';
 import type { ReplayObstacle } from '../core/model/replay-obstacle.ts';
 import { describeStreamObstacle } from '../core/model/stream-obstacle.ts';
 import type { MemberStatus } from '../protocol/cluster-status.ts';
 import { COMMITS_WAIT } from '../protocol/problem-texts.ts';
-import { type Collected, primaryOf } from './collected.ts';
+import type { SenderStatistics } from '../protocol/statistics.ts';
+import { type Collected, primaryOf, sampledAt } from './collected.ts';
+import { ageBeyond } from './wal-times.ts';
 
 const TOLERATED_MS = 3000;
 
@@ -14,15 +16,30 @@ const REMEDIES: Readonly<Record<ReplayObstacle, string>> = {
   delayed: 'give this standby the tag nosync',
 };
 
-/** The cause and the remedy. Null: commits do not wait for the replay of this synchronous standby. */
+/** Whether a session on the primary has been waiting for a standby's confirmation. */
+export function commitsWait(collected: Collected): boolean {
+  return (primaryOf(collected)?.report?.statistics?.commitWaitMs ?? 0) >= TOLERATED_MS;
+}
+
+/** The cause and the remedy. Null: commits do not wait for this member. */
 export function whyCommitsWait(
   collected: Collected,
   { name, replication }: MemberStatus,
 ): string | null {
-  const primary = primaryOf(collected)?.report?.statistics;
-  if (!primary || (primary.commitWaitMs ?? 0) < TOLERATED_MS) return null;
-  const sender = primary.senders.find((one) => nameKey(one.name) === nameKey(name));
-  if (!sender?.flushLsn || !sender.replayLsn || sender.replayLsn >= sender.flushLsn) return null;
+  const primary = primaryOf(collected);
+  const senders = (primary?.report?.statistics?.senders ?? []).filter(
+    ({ syncState }) => syncState === 'sync' || syncState === 'quorum',
+  );
+  const sender = senders.find((one) => nameKey(one.name) === nameKey(name));
+  if (!primary || !sender?.flushLsn || !commitsWait(collected)) return null;
+  const at = sampledAt(primary) ?? collected.snapshot.now;
+  const isUnflushed = ({ flushLsn }: SenderStatistics): boolean =>
+    ageBeyond(collected.walTimes, flushLsn ?? 0, at) >= TOLERATED_MS;
+  if (isUnflushed(sender))
+    return `${COMMITS_WAIT}: it has not confirmed that their WAL is on its disk; check its disk, and its network to ${primary.name}`;
+  // Any session can set remote_apply for itself, so no setting tells. Only a commit that is flushed can wait for replay.
+  if (senders.some(isUnflushed) || !sender.replayLsn || sender.replayLsn >= sender.flushLsn)
+    return null;
   const obstacle = obstacleOf(collected, name);
   if (obstacle === null && (replication?.lagSeconds ?? 0) * 1000 < TOLERATED_MS) return null;
   const remedy =

@@ -32,6 +32,7 @@ export type FaultId =
   | 'failover.not-demoted'
   | 'failover.no-remote-stream'
   | 'failover.no-synchronous-standby'
+  | 'failover.single-copy'
   | 'failover.member-down'
   | 'failover.no-member-key'
   | 'failover.not-promotable'

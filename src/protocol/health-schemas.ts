@@ -49,10 +49,28 @@ export const healthSummary = () =>
     restore: z.string(),
   });
 
+const level = () => z.enum(['ok', 'maintenance', 'unknown', 'warning', 'error']);
+
+/** What every view says first about the cluster. */
+export const verdict = () =>
+  z.object({
+    /** As `health.level`, but an outage counts at once, before its finding has lasted long enough for an alert. */
+    level: level(),
+    /** The worst finding's problem, the maintenance, or that the cluster is healthy. */
+    headline: z.string(),
+    writes: z.enum(['work', 'wait', 'fail', 'unknown']),
+    /** The machines that have a commit when it is acknowledged. Null: unknown. */
+    copies: z.number().nullable(),
+    /** `writes` and `copies` as a sentence. */
+    commits: z.string(),
+  });
+
 export const clusterHealth = () =>
   z.object({
     /** The worst of the findings that are neither silenced nor explained by maintenance. */
-    level: z.enum(['ok', 'maintenance', 'unknown', 'warning', 'error']),
+    level: level(),
+    /** Absent: the daemon runs 0.6.0. */
+    verdict: verdict().optional(),
     /** Present while the level is `unknown` only because checks are still to run. `first-checks`: since this daemon's start. */
     pending: z.enum(['first-checks', 'checks']).optional(),
     checkedAt: z.string().nullable(),

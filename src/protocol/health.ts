@@ -9,4 +9,5 @@ export type Step = Parsed<typeof schemas.step>;
 export type Finding = Parsed<typeof schemas.finding>;
 export type TrackedFinding = Parsed<typeof schemas.trackedFinding>;
 export type HealthSummary = Parsed<typeof schemas.healthSummary>;
+export type Verdict = Parsed<typeof schemas.verdict>;
 export type ClusterHealth = Parsed<typeof schemas.clusterHealth>;

@@ -5,7 +5,7 @@ export const UNUSABLE_LOGICAL_SLOT = 'permanent logical slot';
 export const SLOT_WAS_LOST = 'was lost when the primary changed';
 export const NO_REPORT_YET = 'its daemon has not answered yet';
 export const ARCHIVE_COMMAND = 'WAL archive';
-export const COMMITS_WAIT = 'commits wait for this standby to replay them (remote_apply)';
+export const COMMITS_WAIT = 'commits wait for this standby';
 
 /** Ends a problem of tenure-machine that passes by itself, so `edit-config` keeps waiting. */
 export const NOT_APPLIED_YET = 'has not applied the change yet';

@@ -33,6 +33,7 @@ export const RUNBOOKS: Readonly<Record<string, readonly string[]>> = {
     'failover.no-candidate',
     'failover.no-synchronous-standby',
     'failover.not-streaming',
+    'failover.single-copy',
     'failover.wal-gone',
   ],
   'docs/incidents/damaged-data.md': ['data.damaged', 'data.repaired'],
@@ -49,6 +50,7 @@ export const RUNBOOKS: Readonly<Record<string, readonly string[]>> = {
     'services.stopped tenure-etcd',
   ],
   'docs/incidents/machine-lost.md': ['failover.member-down', 'services.stopped tenure@main'],
+  [ISOLATION_RUNBOOK]: ['failover.isolated'],
   'docs/incidents/site-lost.md': ['sites.link-stalled', 'sites.no-primary'],
   'docs/incidents/backups-fail.md': [
     'archive.backlog',

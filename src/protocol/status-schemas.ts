@@ -348,6 +348,8 @@ export const clusterStatus = () =>
     /** This field and the next one are present while the mode is in force. */
     synchronousModeStrict: z.literal(true).optional(),
     failsafeMode: z.literal(true).optional(),
+    /** The machines that have a commit when the primary acknowledges it. Absent: no primary answers. */
+    commitCopies: z.number().optional(),
     /** The standby that would win a failover now. Null: none could. */
     failoverCandidate: text(),
     /** Present with `tenure.takeover_after`. `obstacle`: why a failover would wait for the lease all the same. */

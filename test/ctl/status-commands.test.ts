@@ -210,6 +210,9 @@ describe('why', () => {
       };
     };
     expect(await scene.said('why')).toContain('candidate: n2\n  n3 is not eligible: it lags\n');
+    expect(await scene.said('why', 'n1')).toContain('candidate: n2');
+    const { reply } = scene;
+    scene.reply = (name, request) => (name === 'n1' ? reply(name, request) : new Error('refused'));
     expect(await scene.said('why', 'n1')).toMatch(/candidate: unknown\n$/);
   });
 

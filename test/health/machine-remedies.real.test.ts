@@ -181,5 +181,5 @@ it('failover.member-down, for a machine that is gone', () =>
   repairs('failover.member-down', {
     cause: () => db2.powerOff(),
     type: on(db1, true),
-    leaves: ['failover.no-candidate'],
+    leaves: ['failover.no-candidate', 'failover.single-copy'],
   }));

@@ -91,7 +91,7 @@ describe('the machines of init', { timeout: 300_000 }, () => {
     const report = await finds(...units.map((unit) => `services.stopped db2 ${unit}`));
     const others = async () =>
       (await faultsOn(db1)).flatMap(({ id }) => (id === 'services.stopped' ? [] : id));
-    await expect.poll(others, SOON).toEqual(['failover.no-candidate']);
+    await expect.poll(others, SOON).toEqual(['failover.single-copy', 'failover.no-candidate']);
     await startAsPrinted(db2, report);
   });
 
@@ -160,6 +160,7 @@ describe('the machines of init', { timeout: 300_000 }, () => {
     it('its daemon, voter and PgBouncer are one finding', async () => {
       const found = async () => (await faultsOn(db1)).map(({ id, impact }) => ({ id, impact }));
       await expect.poll(found, SOON).toMatchObject([
+        { id: 'failover.single-copy' },
         { id: 'failover.no-candidate' },
         {
           id: 'failover.member-down',

@@ -105,7 +105,7 @@ it.each<[string, Changes, Changes]>([
   ['failover.member-down', DOWN, { standby: { ...DOWN.standby, slow: true } }],
   ['failover.no-takeover', NO_TAKEOVER, obstacle('the cluster is paused', { paused: true })],
   ['failover.lagging', fault('failover.lagging', 'n2'), { primary: { server: null } }],
-  ['failover.no-synchronous-standby', fault('failover.no-synchronous-standby', null), NO_LEADER],
+  ['failover.single-copy', fault('failover.single-copy', null), NO_LEADER],
   [
     'failover.not-streaming',
     { standby: { state: 'running' } },
@@ -199,13 +199,14 @@ it('raises a clone that fails again and again', () => {
   expect(daemon.sees(5, withJob('clone'))).toEqual(DOWN_IDS);
 });
 
-it("reports the status's faults once, and no primary also without etcd", () => {
+it("reports the status's faults once, and no primary also without etcd if every member answers", () => {
   const faults = ['etcd.unreachable', 'failover.member-down'].map((id) => ({
     id,
     member: 'n1',
     text: 'gone',
   }));
-  const changes = { primary: DOWN.standby, status: { faults, etcd: { reachable: false } } };
+  const etcd = { reachable: false, lastReadAt: START };
+  const changes = { primary: { server: null, state: 'stopped' }, status: { faults, etcd } };
   expect(examineWithHistory(factsWith(changes)).findings.map(({ id }) => id)).toEqual([
     'etcd.unreachable',
     'failover.member-down',

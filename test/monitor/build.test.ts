@@ -8,6 +8,7 @@ import type {
   ClusterStatus,
   ReplicationStatus,
 } from '../../src/protocol/cluster-status.ts';
+import type { SenderStatistics } from '../../src/protocol/statistics.ts';
 import { fixture } from '../api/fixtures.ts';
 import { NOW, replica, settings, view } from '../api/snapshots.ts';
 import { END, NO_FAILOVERS, report, sender } from './reports.ts';
@@ -58,6 +59,12 @@ const n2Behind = (bytes: number, replayLagSeconds: number | null): Report =>
   report('n1', {
     senders: [sender('n2', { replayLsn: END - bytes, replayLagSeconds }), sender('n3')],
   });
+const unconfirmed = (commitWaitMs: number | null = null): Report =>
+  report('n1', { commitWaitMs, senders: [sender('n2'), sender('n3', { syncState: 'async' })] });
+const n3Holds = (lsns: Partial<SenderStatistics>): Change => ({
+  n1: report('n1', { commitWaitMs: 5000, senders: [sender('n2'), sender('n3', lsns)] }),
+  walTimes: [{ lsn: END, at: NOW - 5000 }],
+});
 const vacant = replica({ cluster: view({ leader: null }) });
 const withoutEtcd = replica({ clusterReadAt: NOW - 20_000 });
 const paused = { paused: true, settings: settings({ paused: true }) };
@@ -74,7 +81,34 @@ test.each<[string, ClusterState, Change, string[]]>([
     'a disconnected synchronous standby',
     'degraded',
     { n3: report('n3', { receiver: null }) },
-    ['no standby is synchronous', 'n3: the standby is not streaming'],
+    ['n3: the standby is not streaming'],
+  ],
+  [
+    'standbys that stream but confirm nothing',
+    'degraded',
+    { n1: unconfirmed() },
+    ['commits exist only on n1'],
+  ],
+  [
+    'commits that wait for no standby',
+    'degraded',
+    { n1: unconfirmed(5000) },
+    ['commits on n1 wait'],
+  ],
+  [
+    'a synchronous standby that hangs',
+    'degraded',
+    { ...n3Holds({ flushLsn: END - 100, replayLsn: END - 200 }), n3: null },
+    [
+      'n3: commits wait for this standby: it has not confirmed that their WAL is on its disk',
+      'n3: refused',
+    ],
+  ],
+  [
+    'a synchronous standby that flushes but does not replay',
+    'degraded',
+    n3Holds({ replayLsn: END - 200 }),
+    ['n3: commits wait for this standby: WAL replay is behind'],
   ],
   ['two primaries', 'degraded', { n2: report('n2', { inRecovery: false }) }, ['primary: n1, n2']],
   ['a full etcd', 'degraded', { snapshot: replica({ cluster: view({ full: true }) }) }, ['quota']],

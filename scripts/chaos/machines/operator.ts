@@ -185,6 +185,8 @@ export class Operator {
       if (finding.id === 'etcd.no-quorum' && text.includes('tenurectl recover'))
         await this.#recover();
     }
+    // The machines that can return have been started, so the last step of its runbook is left.
+    if (finding.id === 'failover.isolated') await this.#recover();
   }
 
   /** The command refuses on a survivor that has less WAL than another. */

@@ -8,6 +8,7 @@ import { otherSiteLine } from '../../protocol/other-site.ts';
 import { jsonText, yamlText } from '../formats.ts';
 import type { Globals } from '../inputs.ts';
 import { unusedDefaults, unusedFeatures } from '../unused-features.ts';
+import { verdictLines } from '../verdict.ts';
 import { gather } from './gather.ts';
 import { type DoctorReport, examineWithHistory } from './with-history.ts';
 
@@ -50,9 +51,10 @@ async function offers({ store }: Session, { backups, errors }: DoctorReport): Pr
 
 export function reportText(report: DoctorReport, offered: readonly string[] = []): string {
   const { cluster, errors, warnings, findings, unchecked, passed, partlyPassed } = report;
-  const { backups, summary, maintenance = [] } = report;
+  const { backups, summary, verdict, maintenance = [] } = report;
   const incomplete = new Set(unchecked.flatMap(({ checks }) => checks)).size;
   return [
+    ...verdictLines(verdict),
     ...(summary
       ? [
           `${summary.resilience} ${summary.restore}`,

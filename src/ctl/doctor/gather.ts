@@ -7,13 +7,13 @@ import { permanentSlots } from '../../config/slots.ts';
 import type { Known } from '../../core/model/known.ts';
 import type { ClusterView } from '../../core/model/model.ts';
 import type { Facts, MemberFacts } from '../../health/facts.ts';
-import { clusterStatusOf, fieldsOf, type MemberAddress } from '../../peers/member-status.ts';
+import { fieldsOf, type MemberAddress } from '../../peers/member-status.ts';
 import { CtlError } from '../../procedures/errors.ts';
 import type { Session } from '../../procedures/session.ts';
-import type { ClusterStatus } from '../../protocol/cluster-status.ts';
 import { type Diagnostics, diagnosticsSchema } from '../../protocol/diagnostics.ts';
 import { listMembers } from '../member-list.ts';
 import { otherSiteOf } from '../sites/other-site.ts';
+import { bestStatus } from '../verdict.ts';
 
 /** Above the daemon's own limit for a collection. */
 const DIAGNOSTICS_MS = 7000;
@@ -98,8 +98,8 @@ async function askMembers(session: Session): Promise<Pick<Facts, 'leader' | 'sta
     throw new CtlError(
       `cluster ${session.scope} not found in etcd; check the cluster name and namespace`,
     );
-  const [statuses, members] = await Promise.all([
-    Promise.all(list.members.map((member) => clusterStatusOf(session, member))),
+  const [status, members] = await Promise.all([
+    bestStatus(session, list.members, list.leader?.name),
     Promise.all(
       list.members.map(
         async (member): Promise<MemberFacts> => ({
@@ -110,9 +110,6 @@ async function askMembers(session: Session): Promise<Pick<Facts, 'leader' | 'sta
     ),
   ]);
   const leader = list.leader?.name ?? null;
-  const rank = ({ etcd, source }: ClusterStatus): number =>
-    2 * Number(etcd.reachable) + Number(source === leader);
-  const [status] = statuses.filter((one) => one !== null).sort((a, b) => rank(b) - rank(a));
   for (const { name } of status?.members ?? [])
     if (!members.some((member) => member.name === name))
       members.push({ name, diagnostics: unknown('it has no member key in etcd'), unlisted: true });

@@ -8,15 +8,18 @@ import { checkOf, findingKey } from '../../health/identity.ts';
 import { explain, maintenanceIn } from '../../health/maintenance.ts';
 import { withPossibleSteps } from '../../health/quorum-loss.ts';
 import { silenceOf } from '../../health/silences.ts';
+import { withSince } from '../../health/since.ts';
 import { summarize } from '../../health/summary.ts';
 import { isUnjudged } from '../../health/unjudged.ts';
-import type { Finding, HealthSummary, TrackedFinding } from '../../protocol/health.ts';
+import { verdictOf } from '../../health/verdict.ts';
+import type { Finding, HealthSummary, TrackedFinding, Verdict } from '../../protocol/health.ts';
 import type { OtherSite } from '../../protocol/other-site.ts';
 import { withRunbook } from '../../protocol/runbooks.ts';
 
 export interface DoctorReport extends Report {
   /** Without `since` while the cluster has not confirmed them. */
   readonly findings: readonly (Finding & Partial<TrackedFinding>)[];
+  readonly verdict?: Verdict;
   readonly summary?: HealthSummary;
   readonly maintenance?: readonly string[];
   readonly otherSite?: OtherSite;
@@ -35,8 +38,7 @@ export function examineWithHistory(facts: Facts): DoctorReport {
     const maintenance = known ? known.maintenance : explain(finding, status, { now });
     const silenced = silenceOf(status.silences, finding, now);
     return {
-      ...finding,
-      ...(known && { since: known.since }),
+      ...(known ? withSince({ ...finding, since: known.since }, now) : finding),
       ...(maintenance && { maintenance }),
       ...(silenced && { silenced }),
     };
@@ -53,15 +55,20 @@ export function examineWithHistory(facts: Facts): DoctorReport {
   const passes = (check: string): boolean =>
     !added.some((finding) => checkOf(finding) === check) &&
     (check !== 'failover' || summary.survivesMachineLoss !== null);
+  const findings = [...error, ...warning].map(withRunbook);
+  const maintenance = maintenanceIn(status, now);
+  const isComplete = report.unchecked.every(({ permanent }) => permanent);
+  const found = allFindings(report);
   return {
     ...report,
+    verdict: verdictOf(facts, status, { findings, suspected: [], found, maintenance, isComplete }),
     errors: error.filter(({ silenced }) => !silenced).length,
     warnings: warning.filter(({ silenced }) => !silenced).length,
-    findings: [...error, ...warning].map(withRunbook),
+    findings,
     passed: report.passed.filter(passes),
     partlyPassed: report.partlyPassed.filter(passes),
     summary,
-    maintenance: maintenanceIn(status, now),
+    maintenance,
   };
 }
 

@@ -12,6 +12,7 @@ import { healthOf } from '../../health/judge.ts';
 import { awaitsChecks } from '../../health/pending.ts';
 import { type Extent, Schedule } from '../../health/schedule.ts';
 import { Tracker } from '../../health/tracker.ts';
+import { withHealth } from '../../health/verdict.ts';
 import type { Monitor } from '../../monitor/monitor.ts';
 import type { PeerAccess } from '../../peers/peers.ts';
 import type { ClusterStatus, MemberStatus } from '../../protocol/cluster-status.ts';
@@ -302,11 +303,10 @@ export class HealthService {
     );
     const health = healthOf(evidence, status, open, suspected);
     const site = machines?.facts.otherSite;
-    return {
-      ...status,
-      ...(site?.known && { otherSite: site.value }),
-      health: ready ? this.#withPending(evidence.facts, health) : { ...health, checkedAt: null },
-    };
+    return withHealth(
+      { ...status, ...(site?.known && { otherSite: site.value }) },
+      ready ? this.#withPending(evidence.facts, health) : { ...health, checkedAt: null },
+    );
   }
 
   #withPending(facts: Facts, health: ClusterHealth): ClusterHealth {
@@ -348,6 +348,7 @@ function topologyOf({ cluster, paused }: Snapshot): unknown {
     cluster?.leader?.name,
     cluster?.members.map(({ name, role, state }) => [name, role, state]),
     cluster?.config.kind === 'valid' && cluster.config.modRevision,
+    cluster?.sync?.standbys.length,
     cluster?.drained?.length,
     Boolean(cluster?.procedure?.heartbeat),
     cluster?.silences?.modRevision,

@@ -16,7 +16,7 @@ import { identifier, psql, tenurectl } from '../remedies.ts';
 
 export const COLLATION_FINDINGS: FindingKinds = {
   'collation.library-differs': {},
-  'collation.rebuilding': {},
+  'collation.rebuilding': { stopsWrites: 'fail' },
   'collation.version-mismatch': {},
 };
 

@@ -13,7 +13,7 @@ import { checkReserve } from './disk-reserve.ts';
 
 export const DISK_FINDINGS: FindingKinds = {
   'disk.ephemeral': {},
-  'disk.full': {},
+  'disk.full': { stopsWrites: 'fail' },
   'disk.inodes': {},
   'disk.space': {},
 };

@@ -20,7 +20,9 @@ import {
   whySilent,
 } from '../facts.ts';
 import type { FindingKinds } from '../finding-kind.ts';
+import { checkIsolation } from '../isolation.ts';
 import { askWhy, editLocalFile, psql, removeMember, tenurectl, withOptions } from '../remedies.ts';
+import { checkCopies } from './copies.ts';
 import { checkRefusals, failedLoginOf, replaceData } from './refusals.ts';
 import { checkTakeover } from './takeover.ts';
 import { checkZones } from './zones.ts';
@@ -29,10 +31,11 @@ export const FAILOVER_FINDINGS: FindingKinds = {
   'failover.degraded-primary': { passes: 'always', needs: 'primary', endangersFailover: false },
   'failover.check-refused': { causedBy: 'server-away' },
   'failover.cluster-unreadable': { cluster: true },
-  'failover.commits-wait': { needs: 'primary' },
+  'failover.commits-wait': { needs: 'primary', stopsWrites: 'wait' },
   'failover.drained': { causedBy: 'machine-away' },
   'failover.fault-follows-role': { needs: 'primary', endangersFailover: false },
   'failover.flapping-link': {},
+  'failover.isolated': { causedBy: 'machine-away' },
   'failover.lagging': { passes: 'always', causedBy: 'server-away', needs: 'primary' },
   'failover.logins-fail': { isRequest: true, passesWhileSlow: true },
   'failover.member-down': { causedBy: 'server-away' },
@@ -46,17 +49,16 @@ export const FAILOVER_FINDINGS: FindingKinds = {
   },
   'failover.no-daemon': { cluster: true },
   'failover.no-hang-timeout': { cluster: true },
-  'failover.no-leader': { cluster: true, needs: 'whole-check' },
+  'failover.no-leader': { cluster: true, needs: 'whole-check', stopsWrites: 'fail' },
   'failover.no-member-key': { causedBy: 'machine-away' },
-  'failover.no-primary': { cluster: true },
+  'failover.no-primary': { cluster: true, stopsWrites: 'fail' },
   'failover.no-remote-stream': { needs: 'primary' },
   'failover.no-standby-timeout': { cluster: true },
   'failover.no-synchronous-standby': {
     cluster: true,
-    passes: 'under-load',
-    passesWhileSlow: true,
-    causedBy: 'fewer-standbys',
+    passes: 'at-a-start',
     needs: 'primary',
+    stopsWrites: 'wait',
   },
   'failover.no-takeover': {
     cluster: true,
@@ -71,6 +73,13 @@ export const FAILOVER_FINDINGS: FindingKinds = {
   'failover.restore-open': { cluster: true, openStep: 'A restore in place is open' },
   'failover.several-primaries': { cluster: true },
   'failover.short-standby-timeout': { cluster: true },
+  'failover.single-copy': {
+    cluster: true,
+    passes: 'at-a-start',
+    causedBy: 'no-standby',
+    needs: 'primary',
+    statesSince: true,
+  },
   'failover.slow': { cluster: true, passes: 'always' },
   'failover.unfinished-maintenance': { cluster: true },
   'failover.upgrade-open': { cluster: true, openStep: 'A major upgrade is open' },
@@ -136,6 +145,8 @@ export function* checkFailover(facts: Facts): Results {
     if (unreachable) yield* need(name, diagnostics);
   const status = yield* need(null, facts.status);
   if (status === null) return;
+  yield* checkIsolation(facts);
+  yield* checkCopies(facts, status);
   for (const member of status.members) {
     if (member.drained) yield leftDrained(facts, member);
     if (member.drained && member.name !== leaderOf(facts)) continue;
@@ -335,17 +346,16 @@ function forSilentDaemon(facts: Facts, name: string): Step[] {
 
 function commitsWait(facts: Facts, name: string, cause: string): Finding {
   const sessions =
-    "SELECT pid, backend_type, wait_event, xact_start, query FROM pg_stat_activity WHERE xact_start IS NOT NULL OR backend_type = 'startup' ORDER BY xact_start";
+    "SELECT pid, backend_type, wait_event, xact_start, query FROM pg_stat_activity WHERE xact_start IS NOT NULL OR backend_type IN ('startup', 'walreceiver') ORDER BY xact_start";
   return {
     id: 'failover.commits-wait',
     severity: 'error',
     member: name,
     problem: `Commits wait for ${name}: ${cause}.`,
-    impact:
-      'With synchronous_commit = remote_apply, a commit returns only when it has been replayed.',
+    impact: 'Applications cannot finish a write until a synchronous standby confirms it.',
     remedy: [
       step(
-        'See what replay waits for; pg_terminate_backend(pid) ends a transaction that blocks it',
+        'See what the standby waits for; pg_terminate_backend(pid) ends a transaction that blocks its replay',
         psql(facts, name, [sessions]),
       ),
     ],

@@ -36,11 +36,8 @@ const FAULTS: Readonly<Record<FaultId, Description>> = {
   },
   'failover.not-demoted': { severity: 'error', impact: 'Both sites can accept writes.' },
   'failover.no-remote-stream': { severity: 'error', impact: 'The standby cluster falls behind.' },
-  'failover.no-synchronous-standby': {
-    severity: 'warning',
-    impact: 'New commits exist only on the primary, or wait in strict mode.',
-    coveredBy: 'failover.no-candidate',
-  },
+  'failover.no-synchronous-standby': { severity: 'error', impact: 'Commits do not return.' },
+  'failover.single-copy': { severity: 'error', impact: 'They are lost if the primary is lost.' },
   'failover.member-down': {
     severity: 'warning',
     impact: NO_CANDIDATE,
@@ -96,7 +93,7 @@ const FAULTS: Readonly<Record<FaultId, Description>> = {
 
 /** An outage has one id, whichever faults cause it. */
 function faultsIn(status: ClusterStatus): readonly Fault[] {
-  const { faults = [], members } = status;
+  const { faults = [], members, etcd } = status;
   const id = 'failover.no-primary';
   const unreported = members.flatMap(({ name, stale }) => (stale === NO_REPORT_YET ? name : []));
   const serves = members.some(({ name, server, role }) =>
@@ -108,7 +105,17 @@ function faultsIn(status: ClusterStatus): readonly Fault[] {
   const known = faults.filter(
     (one) => one.id !== 'failover.member-down' || !unreported.includes(one.member ?? ''),
   );
-  if (serves || mayServe(status) || known.length === 0 || known.some((one) => one.id === id))
+  // Without etcd, the member that does not answer may be the primary of a cluster that works.
+  const seesAll =
+    etcd.reachable ||
+    (etcd.lastReadAt !== null && members.every(({ state }) => state !== 'unknown'));
+  if (
+    serves ||
+    !seesAll ||
+    mayServe(status) ||
+    known.length === 0 ||
+    known.some((one) => one.id === id)
+  )
     return known;
   return [{ id, member: null, text: 'No member answers as the primary' }, ...known];
 }

@@ -112,7 +112,6 @@ const CONSEQUENCES: Readonly<Record<string, Follows>> = {
   'failover.not-streaming': ofMember,
   'failover.lagging': ofMember,
   'failover.no-candidate': ofCluster,
-  'failover.no-synchronous-standby': ofCluster,
   'failover.no-takeover': ofCluster,
   // The privileges are stored in the database.
   'rewind.no-privileges': (_, { cause, purpose }) =>

@@ -14,14 +14,14 @@ import {
   UPDATE_SERVICES,
 } from '../../protocol/machine-services.ts';
 import { type Facts, type Finding, need, type Results, statusOf, step } from '../facts.ts';
-import type { FindingKinds } from '../finding-kind.ts';
+import { type FindingKinds, RESTART_PENDING } from '../finding-kind.ts';
 import { shell, tenurectl } from '../remedies.ts';
 import { checkPaths } from './paths.ts';
 
 export const SERVICES_FINDINGS: FindingKinds = {
   'services.disabled': { causedBy: 'machine-away' },
   'services.haproxy-rules': {},
-  'services.outdated': { workedOnBy: ['rolling-restart', 'rotate'] },
+  'services.outdated': { openStep: RESTART_PENDING },
   'services.path-fails': { cluster: true },
   'services.ports-closed': { causedBy: 'machine-away' },
   'services.stopped': { causedBy: 'machine-away' },

@@ -17,7 +17,7 @@ import {
   statusOf,
   step,
 } from '../facts.ts';
-import type { FindingKinds } from '../finding-kind.ts';
+import { type FindingKinds, RESTART_PENDING } from '../finding-kind.ts';
 import {
   editConfig,
   removeOverrides,
@@ -37,8 +37,11 @@ import { checkReads } from './reads.ts';
 export const SETTINGS_FINDINGS: FindingKinds = {
   'settings.differ': { endangersFailover: true },
   'settings.not-shared': { cluster: true, followsConfiguration: true },
-  'settings.outdated-binaries': { workedOnBy: ['rolling-restart', 'upgrade'] },
-  'settings.pending-restart': { passes: 'always', workedOnBy: ['rolling-restart'] },
+  'settings.outdated-binaries': {
+    openStep: RESTART_PENDING,
+    workedOnBy: ['rolling-restart', 'upgrade'],
+  },
+  'settings.pending-restart': { passes: 'always', openStep: RESTART_PENDING },
   'settings.reads-fail': { cluster: true },
   'settings.subscription-loses-rows': { cluster: true },
   'settings.version-differs': { workedOnBy: ['rolling-restart', 'upgrade'] },
