@@ -117,6 +117,11 @@ export function* checkEtcd(facts: Facts): Results {
             ],
     };
   for (const server of servers.values()) yield* checkStorage(facts, server);
+  // A member whose disk is very slow may give its metrics, but no status in time.
+  const identified = new Set(all.flatMap(({ url, status }) => (status.known ? [url] : [])));
+  const others = all.filter(({ url, metrics }) => metrics.known && !identified.has(url));
+  for (const server of new Map(others.map((one) => [one.url, one])).values())
+    yield* checkStorage(facts, server);
 }
 
 function* checkVoters(facts: Facts): Results {

@@ -586,6 +586,11 @@ const TABLE: Record<string, readonly Row[]> = {
       { both: etcd({ metrics: { value: { meanFsyncMs: 100 } } }) },
       'warning etcd.slow-disk',
     ],
+    [
+      'a disk too slow for a status',
+      { both: etcd({ status: UNKNOWN, metrics: { value: { meanFsyncMs: 900 } } }) },
+      'warning etcd.slow-disk, unchecked etcd',
+    ],
     ['no metrics', { both: etcd({ metrics: UNKNOWN }) }, 'unchecked etcd'],
     ['unlisted members', { both: etcd({ status: { value: { members: 3 } } }) }, 'unchecked etcd'],
   ],
