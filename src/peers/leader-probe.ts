@@ -42,6 +42,7 @@ const PROXY_MS = 50;
  * several TLS handshakes a second from each member would keep its listen queue full.
  */
 const SPARE_DAEMON_MS = 4000;
+const LATE_ANSWER_MS = 15_000;
 /** No server listens here, so whatever accepts a connection to it intercepts all ports, as a service mesh does. */
 export const UNUSED_PORT = 65_535;
 
@@ -84,15 +85,33 @@ export class SocketProbe implements LeaderProbe {
       this.#sparesDaemonUntil = performance.now() + SPARE_DAEMON_MS;
       onAccepted?.();
     };
-    const reach = await ask(socket, request, timeoutMs, accepted, (answer) =>
-      this.#onReport?.(parseReport(answer.toString('latin1'))),
-    );
+    const reach = await ask(socket, request, timeoutMs, accepted, (answer) => this.#read(answer));
     if (reach !== 'silent') this.#sparesDaemonUntil = 0;
     if (reach !== 'answered' || this.#idle !== null || socket.destroyed) {
       if (this.#established === socket) this.#established = null;
-      socket.destroy();
+      if (reach === 'silent' && kept !== null) this.#awaitLateAnswer(socket);
+      else socket.destroy();
     } else [this.#idle, this.#established] = [socket, kept];
     return reach;
+  }
+
+  /**
+   * A starved daemon needs seconds for an answer, and many more for a new connection. Its answer says that it is starved,
+   * so the open connection is kept for it. The late answer is no sign of life, or a machine that only just answers would
+   * keep its role.
+   */
+  #awaitLateAnswer(socket: Socket): void {
+    const timer = setTimeout(() => socket.destroy(), LATE_ANSWER_MS).unref();
+    socket.once('data', (answer: Buffer) => {
+      clearTimeout(timer);
+      if (this.#idle === null) this.#idle = socket;
+      else socket.destroy();
+      this.#read(answer);
+    });
+  }
+
+  #read(answer: Buffer): void {
+    this.#onReport?.(parseReport(answer.toString('latin1')));
   }
 
   async postgres(timeoutMs: number, onAccepted?: () => void): Promise<Reach> {

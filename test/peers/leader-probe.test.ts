@@ -14,7 +14,8 @@ async function probed(server: Server, scheme = 'http', host = '127.0.0.1') {
   const { port } = server.address() as AddressInfo;
   const onClosed = vi.fn();
   const target = { apiUrl: `${scheme}://${host}:${port}/patroni`, host, port };
-  const probe = new HttpPeers().probe(target, onClosed);
+  const onReport = vi.fn();
+  const probe = new HttpPeers().probe(target, onClosed, onReport);
   const kill = (): void => {
     server.close();
     for (const socket of sockets) socket.destroy();
@@ -23,7 +24,7 @@ async function probed(server: Server, scheme = 'http', host = '127.0.0.1') {
     probe.close();
     kill();
   });
-  return { probe, sockets, onClosed, kill };
+  return { probe, sockets, onClosed, onReport, kill };
 }
 
 const both = (probe: LeaderProbe, ms: number) =>
@@ -64,6 +65,20 @@ it('opens no further connections to a starved daemon while the port of PostgreSQ
   kill();
   await round(PATIENT_MS);
   expect(await round(PATIENT_MS)).toEqual(['refused', 'refused']);
+});
+
+it('reads the report of a daemon that answers late, and asks again on the same connection', async () => {
+  const { probe, sockets, onReport } = await probed(createServer());
+  const answer = async (headers: string) => {
+    await expect.poll(() => sockets[0]?.read(), { timeout: PATIENT_MS }).toBeTruthy();
+    sockets[0]?.write(`HTTP/1.1 200 OK\r\n${headers}\r\n`);
+  };
+  await Promise.all([probe.daemon(PATIENT_MS), answer('')]);
+  expect(await probe.daemon(50)).toBe('silent');
+  await answer('tenure-cpu-wait-ratio: 90\r\n');
+  await expect.poll(() => onReport.mock.lastCall?.[0].cpuWaitRatio).toBe(90);
+  await Promise.all([probe.daemon(PATIENT_MS), answer('')]);
+  expect(sockets).toHaveLength(1);
 });
 
 it('is not misled by the proxy of a published port, which accepts and closes', async () => {
