@@ -5,13 +5,14 @@ import { expect, it } from 'vitest';
 import { stepsUnder } from './transcript.ts';
 
 /**
- * These do not apply to the tutorial's cluster: they need a mounted data directory, or a second shared
- * mount. second-repository.real.test.ts runs the second one's command, and discarded.real.test.ts types the last.
+ * These do not apply to the tutorial's cluster. The first needs a mounted data directory. The others are typed by
+ * second-repository.real.test.ts, discarded.real.test.ts and delayed-standby.real.test.ts.
  */
 const OTHER_CLUSTERS = [
   'If the data directory cannot be renamed',
   'A second repository',
   'Without backups',
+  'Stop a delayed standby',
 ];
 
 const read = (file: string) => readFileSync(join(import.meta.dirname, file), 'utf8');
@@ -31,6 +32,7 @@ it.each([
   'certificates',
   'backups',
   'recovery/back-in-time',
+  'recovery/tables',
   'recovery/new-cluster',
   'recovery/from-a-survivor',
   'new-addresses',

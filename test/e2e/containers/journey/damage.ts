@@ -144,7 +144,7 @@ export function damage(): void {
     for (const one of machines.all) await damageBlock(one, 3);
     await expect(inShop(db(1), COUNT)).rejects.toThrow('invalid page');
     await eventually(db(1), 'sudo tenurectl doctor || true', /(Nothing is deleted.*){3}/s);
-    await followRunbook(PAGE, 'No copy is sound');
+    await followRunbook('recovery/tables', 'Replace a table that is damaged on every member');
     for (const one of machines.all) await untilRepaired(one);
     await leadFromDb1();
   });

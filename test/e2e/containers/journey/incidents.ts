@@ -18,11 +18,9 @@ const seeFailsafeMode = (): Promise<boolean[]> =>
 export function incidents(): void {
   it('clients cannot connect', async () => {
     const page = 'incidents/clients-cannot-connect';
-    await ctl(1, "edit-config --force --add postgresql.pg_hba='host all app all reject'");
     await db(1).run('sudo systemctl stop tenure-haproxy');
     await followRunbook(page, 'Find the cause');
     await db(1).run('sudo systemctl start tenure-haproxy');
-    await followRunbook(page, 'Undo a change of the rules');
     await followRunbook(page, 'The way back');
   });
 

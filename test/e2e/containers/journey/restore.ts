@@ -97,18 +97,22 @@ export function restore(): void {
   });
 
   it('the deleted rows are copied back from a preview', async () => {
-    const follow = (heading: string): Promise<void> =>
-      followRunbook('incidents/data-deleted', heading, {
+    // In the runbook, db4 is a delayed standby. delayed-standby.real.test.ts types its commands.
+    const follow = (heading: string, page = 'incidents/data-deleted'): Promise<void> =>
+      followRunbook(page, heading, {
         command: (line) => inPostgres(atTarget(line)),
+        without: 'db4',
       });
-    await follow('Look at the earlier data');
+    await follow('Find the time', 'recovery/tables');
+    await follow('The way back');
+    await follow('Restore the earlier data');
     await follow('Copy the rows back');
     // The writer has added rows since the target.
     expect((await psql(db(1), ORDERS)).split('\n')).toEqual(
       expect.arrayContaining(orders.split('\n')),
     );
     await psql(db(1), 'DROP TABLE orders');
-    await follow('Bring back a dropped table');
+    await follow('Bring back a dropped table', 'recovery/tables');
     await expectOrders(db(1));
     await follow('The way back');
     await psql(db(1), 'DELETE FROM orders');

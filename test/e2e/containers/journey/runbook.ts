@@ -13,14 +13,17 @@ interface Adaptation {
   readonly command?: (line: string) => string;
   /** A machine of the page, and the one that plays its part in this run. */
   readonly playedBy?: readonly [shown: string, actual: string];
+  /** A machine of the page whose commands are left out. */
+  readonly without?: string;
 }
 
 export async function followRunbook(
   page: string,
   heading: string,
-  { command = (line) => line, playedBy }: Adaptation = {},
+  { command = (line) => line, playedBy, without }: Adaptation = {},
 ): Promise<void> {
   for (const step of tutorial.steps(heading, page)) {
+    if (step.machine === without) continue;
     const machine = machines.get(step.machine === playedBy?.[0] ? playedBy[1] : step.machine);
     const line = command(fill(step.command, tutorial.values));
     const check = (output: string): true =>
