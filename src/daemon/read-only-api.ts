@@ -1,5 +1,6 @@
 /** `tenure.read_only_api`: a second address for health checks and monitoring, which refuses every change. */
 import { isDeepStrictEqual } from 'node:util';
+import pLimit from 'p-limit';
 import type { ApiOptions } from '../api/http/server.ts';
 import type { Access } from '../api/operator.ts';
 import { clock } from '../base/clock.ts';
@@ -18,7 +19,7 @@ const LATER_TRIES = { limitMs: Number.POSITIVE_INFINITY, everyMs: 2000 };
 export class ReadOnlyApi {
   readonly #options: ApiOptions;
   readonly #log: Log;
-  #work = Promise.resolve();
+  readonly #inTurn = pLimit(1);
   #superseded = new AbortController();
   #open: { readonly section: object; readonly listener: RestListener } | null = null;
 
@@ -34,7 +35,7 @@ export class ReadOnlyApi {
     this.#superseded = new AbortController();
     const { signal } = this.#superseded;
     // It rejects only when it is superseded.
-    this.#work = this.#work.then(() => this.#keepTrying(config, signal)).catch(() => undefined);
+    this.#inTurn(() => this.#keepTrying(config, signal)).catch(() => undefined);
   }
 
   async #keepTrying(config: Config, signal: AbortSignal): Promise<void> {
@@ -48,8 +49,7 @@ export class ReadOnlyApi {
 
   async close(): Promise<void> {
     this.#superseded.abort();
-    await this.#work;
-    await this.#closeListener();
+    await this.#inTurn(() => this.#closeListener());
   }
 
   async #closeListener(): Promise<void> {

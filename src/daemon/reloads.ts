@@ -1,8 +1,10 @@
 /** Applies reloads in order, so that the file that was read last takes effect last. */
+import pLimit from 'p-limit';
+
 export class Reloads {
   readonly #logError: (text: string) => void;
-  #applied: Promise<void> = Promise.resolve();
-  #saved: Promise<unknown> = Promise.resolve();
+  readonly #applyInTurn = pLimit(1);
+  readonly #saveInTurn = pLimit(1);
 
   constructor(logError: (text: string) => void) {
     this.#logError = logError;
@@ -14,10 +16,11 @@ export class Reloads {
    * hang.
    */
   add(apply: () => Promise<void>, save: () => Promise<unknown>): void {
-    const applying = this.#applied.then(apply);
-    this.#applied = applying.catch((error: unknown) =>
-      this.#logError(`reload failed: ${String(error)}`),
+    void this.#applyInTurn(() =>
+      apply().then(
+        () => void this.#saveInTurn(save),
+        (error: unknown) => this.#logError(`reload failed: ${String(error)}`),
+      ),
     );
-    this.#saved = Promise.all([applying, this.#saved]).then(save, () => undefined);
   }
 }

@@ -1,5 +1,6 @@
 /** A cancellable connection to one side of an import. Values arrive as text. */
 import type { Socket } from 'node:net';
+import pLimit from 'p-limit';
 import type { Client } from 'pg';
 import { messageOf } from '../base/errors.ts';
 import type { Credentials } from '../postgres/options.ts';
@@ -80,7 +81,7 @@ export class Connection {
   readonly endpoint: Endpoint;
   readonly #client: Client;
   readonly #signal: AbortSignal;
-  #previous: Promise<unknown> = Promise.resolve();
+  readonly #inTurn = pLimit(1);
 
   private constructor(endpoint: Endpoint, client: Client, signal: AbortSignal) {
     const { password } = client;
@@ -115,11 +116,7 @@ export class Connection {
 
   /** The rows of the last statement. A progress query may overlap another one, so calls take turns. */
   query<R = Row>(sql: string, values: readonly unknown[] = []): Promise<R[]> {
-    const rows = this.#previous.then(() =>
-      unlessAborted(this.#signal, () => this.#send<R>(sql, values)),
-    );
-    this.#previous = rows.catch(() => undefined);
-    return rows;
+    return this.#inTurn(() => unlessAborted(this.#signal, () => this.#send<R>(sql, values)));
   }
 
   async #send<R>(sql: string, values: readonly unknown[]): Promise<R[]> {

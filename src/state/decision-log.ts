@@ -1,6 +1,7 @@
 /** `journal.jsonl`: each changed decision with the observation behind it, so that it can be replayed. */
 import { appendFile, rename, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import pLimit from 'p-limit';
 import { makePrivateFolder } from '../base/files.ts';
 import { WarnOnce } from '../base/warn-once.ts';
 import type { DecisionEntry, DecisionLog } from './state.ts';
@@ -14,8 +15,7 @@ const MAX_PENDING = 100;
 export class DecisionLogFile implements DecisionLog {
   readonly #directory: string;
   readonly #errors: WarnOnce;
-  #lastWrite: Promise<void> = Promise.resolve();
-  #pending = 0;
+  readonly #inTurn = pLimit(1);
 
   constructor(directory: string, warn: (text: string) => void) {
     this.#directory = directory;
@@ -23,17 +23,11 @@ export class DecisionLogFile implements DecisionLog {
   }
 
   append(entry: DecisionEntry): void {
-    if (this.#pending >= MAX_PENDING) return;
-    this.#pending += 1;
-    this.#lastWrite = this.#lastWrite
-      .then(() => this.#write(`${JSON.stringify(entry)}\n`))
-      .then(() => this.#errors.see())
-      .catch((error: unknown) =>
-        this.#errors.see(`could not write journal.jsonl: ${String(error)}`),
-      )
-      .finally(() => {
-        this.#pending -= 1;
-      });
+    if (this.#inTurn.activeCount + this.#inTurn.pendingCount >= MAX_PENDING) return;
+    this.#inTurn(() => this.#write(`${JSON.stringify(entry)}\n`)).then(
+      () => this.#errors.see(),
+      (error: unknown) => this.#errors.see(`could not write journal.jsonl: ${String(error)}`),
+    );
   }
 
   async #write(line: string): Promise<void> {

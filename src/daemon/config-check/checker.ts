@@ -1,4 +1,5 @@
 /** Runs the checks of a change to `/config` for the REST API. Their code is loaded on first use. */
+import pLimit from 'p-limit';
 import type { Operator } from '../../api/operator.ts';
 import { within } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
@@ -15,20 +16,11 @@ export function configChecker(
   peers: () => Access,
 ): NonNullable<Operator['configChecks']> {
   // One check runs at a time, because each starts processes and could block a thread on a hung disk.
-  let last: Promise<unknown> = Promise.resolve();
-  let waiting = 0;
+  const inTurn = pLimit(1);
   const here = async (change: ConfigChange): Promise<ConfigCheck> => {
-    if (waiting >= MAX_WAITING) throw new Error('too many checks are waiting');
-    waiting += 1;
-    const check = last.then(async () =>
-      (await import('./check.ts')).checkChange(subject(), change),
-    );
-    last = check.catch(() => undefined);
-    try {
-      return await check;
-    } finally {
-      waiting -= 1;
-    }
+    if (inTurn.activeCount + inTurn.pendingCount >= MAX_WAITING)
+      throw new Error('too many checks are waiting');
+    return await inTurn(async () => (await import('./check.ts')).checkChange(subject(), change));
   };
   return {
     here,

@@ -11,6 +11,7 @@
  * outcome is known, both leases are kept alive and the deadline is that of the one that expires first.
  */
 
+import pLimit from 'p-limit';
 import { type Clock, within } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import type { Log } from '../../base/log/log.ts';
@@ -53,7 +54,7 @@ export class LeaseKeeper {
   #stop = new AbortController();
   #wake = new AbortController();
   #running: Promise<void> = Promise.resolve();
-  #ttlChanges: Promise<void> = Promise.resolve();
+  readonly #ttlChanges = pLimit(1);
   #failing = false;
   #campaigning = false;
   #releasing = false;
@@ -108,8 +109,7 @@ export class LeaseKeeper {
   configure(ttlMs: number, retryTimeoutMs: number): Promise<void> {
     this.#retryTimeoutMs = retryTimeoutMs;
     // A reload can overlap the HA loop's call. Two concurrent moves could leave the key on an untracked lease.
-    this.#ttlChanges = this.#ttlChanges.catch(() => undefined).then(() => this.#changeTtl(ttlMs));
-    return this.#ttlChanges;
+    return this.#ttlChanges(() => this.#changeTtl(ttlMs));
   }
 
   async #changeTtl(ttlMs: number): Promise<void> {

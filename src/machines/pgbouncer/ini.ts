@@ -1,5 +1,6 @@
 /** Reads and changes single settings of a pgbouncer.ini that the operator may have edited. */
 import { readFile } from 'node:fs/promises';
+import pLimit from 'p-limit';
 import { modeIfThere, readIfThere, writeAtomically, writeIfChanged } from '../../base/files.ts';
 
 /** PgBouncer's limit on nested files. */
@@ -62,14 +63,8 @@ export async function replaceAssignments(
   }
 }
 
-let lastTurn: Promise<unknown> = Promise.resolve();
-
 /** Several loops of tenure-machine edit and reload PgBouncer's files, possibly at the same moment. */
-export function inTurn<T>(work: () => Promise<T>): Promise<T> {
-  const turn = lastTurn.then(work);
-  lastTurn = turn.catch(() => undefined);
-  return turn;
-}
+export const inTurn = pLimit(1);
 
 /** @returns whether the file changed */
 export function editInTurn(path: string, change: (text: string) => string): Promise<boolean> {

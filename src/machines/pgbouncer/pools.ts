@@ -3,6 +3,7 @@
  * database or a waiting client.
  */
 import { existsSync } from 'node:fs';
+import pLimit from 'p-limit';
 import { asKnown } from '../../base/attempt.ts';
 import { clock } from '../../base/clock.ts';
 import { valueAt } from '../../base/objects.ts';
@@ -78,7 +79,7 @@ export class PgBouncerPools {
   #followed: string | null = null;
   #catalog: Catalog | null = null;
   #hasClients = false;
-  #last: Promise<void> = Promise.resolve();
+  readonly #steps = pLimit(1);
 
   constructor(machine: Machine, service: Service) {
     this.#machine = machine;
@@ -154,10 +155,9 @@ export class PgBouncerPools {
 
   /** @param isAwaited `edit-config` waits for this step */
   #inTurn(isAwaited = false): Promise<void> {
-    this.#last = this.#last.then(() =>
+    return this.#steps(() =>
       this.#service.attempt('apply tenure.pools', () => this.#step(isAwaited)),
     );
-    return this.#last;
   }
 
   async #step(isAwaited: boolean): Promise<void> {

@@ -4,6 +4,7 @@
  */
 
 import { join } from 'node:path';
+import pLimit from 'p-limit';
 import { untilTick, within } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import { createEmpty, exists, fileMode } from '../../base/files.ts';
@@ -85,7 +86,7 @@ export class ArchiveKeeper {
   #checked: { readonly server: Server; readonly marks: string } | null = null;
   #sending: Promise<void> | null = null;
   /** Serializes work on pg_wal: the periodic check and the current job's requests. */
-  #turn: Promise<void> = Promise.resolve();
+  readonly #inTurn = pLimit(1);
 
   constructor(parts: Parts) {
     this.#parts = parts;
@@ -191,7 +192,9 @@ export class ArchiveKeeper {
     this.#closed.abort();
     if (this.#state === null || !this.#isActive()) return;
     const { spool } = this.#state;
-    const rest = Promise.all([this.#turn, this.#sending]).then(() => spool.names());
+    const rest = Promise.all([this.#inTurn(() => undefined), this.#sending]).then(() =>
+      spool.names(),
+    );
     const left = await within(clock, CLOSE_MS, 'archiving', rest).catch(() => this.#pending);
     if (left.length > 0)
       log(
@@ -461,12 +464,6 @@ export class ArchiveKeeper {
     });
     this.#state = { ...state, sender };
     return this.#state;
-  }
-
-  #inTurn(work: () => Promise<void>): Promise<void> {
-    const done = this.#turn.then(work);
-    this.#turn = done.catch(() => undefined);
-    return done;
   }
 
   /** Waits until `work` has opened its files, and leaves it running. Never rejects. */

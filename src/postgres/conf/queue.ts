@@ -1,4 +1,5 @@
 /** Runs writes of the configuration files in order, so that one that timed out never overwrites a later one. */
+import pLimit from 'p-limit';
 import { type Clock, within } from '../../base/clock.ts';
 import { PostgresError } from '../postgres.ts';
 
@@ -10,7 +11,7 @@ export const CHANGE_MS = 5000;
 
 export class SerialQueue {
   readonly #clock: Clock;
-  #last: Promise<unknown> = Promise.resolve();
+  readonly #inTurn = pLimit(1);
   /** The operation that has timed out but is still running, if any. */
   #overdue: string | null = null;
 
@@ -20,9 +21,7 @@ export class SerialQueue {
 
   /** Runs `work` after all earlier operations, without a timeout. Jobs use this. */
   next<T>(work: () => Promise<T>): Promise<T> {
-    const turn = this.#last.then(work);
-    this.#last = turn.catch(() => undefined);
-    return turn;
+    return this.#inTurn(work);
   }
 
   /**

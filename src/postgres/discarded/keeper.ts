@@ -2,6 +2,7 @@
 import { constants } from 'node:fs';
 import { copyFile, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import pLimit from 'p-limit';
 import type { DiscardedCommits } from '../../base/discarded-commits.ts';
 import { discardedText } from '../../base/discarded-text.ts';
 import { messageOf } from '../../base/errors.ts';
@@ -57,7 +58,7 @@ export class DiscardedWal {
   /** Oldest first. */
   readonly #entries = new Map<string, Entry>();
   #isLoaded = false;
-  #turn: Promise<unknown> = Promise.resolve();
+  readonly #inTurn = pLimit(1);
 
   constructor(parts: Parts, limits: Partial<typeof LIMITS> = {}) {
     this.#parts = parts;
@@ -118,12 +119,6 @@ export class DiscardedWal {
 
   #records(): DiscardedRecord[] {
     return [...this.#entries.values()].map(({ record }) => record);
-  }
-
-  #inTurn<T>(work: () => Promise<T>): Promise<T> {
-    const result = this.#turn.then(work);
-    this.#turn = result.catch(() => undefined);
-    return result;
   }
 
   /** The age is counted and not read from the wall clock, which a step would make delete the only copy of these commits. */

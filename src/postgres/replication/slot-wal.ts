@@ -5,6 +5,7 @@
  */
 import { mkdir, open, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import pLimit from 'p-limit';
 import { createEmpty, fileMode, syncFolder } from '../../base/files.ts';
 import type { Upstream } from '../../core/model/model.ts';
 import { type Parts, readControl } from '../parts.ts';
@@ -31,7 +32,7 @@ export interface WalRequest {
 export class SlotWal {
   readonly #parts: Parts;
   /** Each slot has at most one request in progress. */
-  #last: Promise<unknown> = Promise.resolve();
+  readonly #inTurn = pLimit(1);
   #mayExist = true;
 
   constructor(parts: Parts) {
@@ -40,12 +41,6 @@ export class SlotWal {
 
   get #folder(): string {
     return join(this.#parts.places.wal, FOLDER);
-  }
-
-  #inTurn<T>(work: () => Promise<T>): Promise<T> {
-    const result = this.#last.then(work);
-    this.#last = result.catch(() => undefined);
-    return result;
   }
 
   /**

@@ -1,4 +1,5 @@
 /** A connection to a pooler or along its route. It sends no startup options, which PgBouncer rejects. */
+import pLimit from 'p-limit';
 import type { Client, ClientConfig } from 'pg';
 import { type Clock, within } from '../../base/clock.ts';
 import { type Destination, Dial, newClient, type Row, sqlState } from './session.ts';
@@ -7,7 +8,7 @@ export class PoolerConnection {
   readonly #clock: Clock;
   readonly #destination: () => Promise<Destination>;
   #current: { readonly dial: Dial; readonly client: Promise<Client> } | null = null;
-  #idle: Promise<unknown> = Promise.resolve();
+  readonly #inTurn = pLimit(1);
   #ready: Client | null = null;
   #closed = false;
 
@@ -18,9 +19,7 @@ export class PoolerConnection {
 
   /** Queries run one at a time. The timeout includes a login, where one is needed. */
   query(sql: string, timeoutMs: number, onSend?: () => void): Promise<Row[]> {
-    const rows = this.#idle.then(() => this.#run(sql, timeoutMs, onSend));
-    this.#idle = rows.catch(() => undefined);
-    return rows;
+    return this.#inTurn(() => this.#run(sql, timeoutMs, onSend));
   }
 
   close(): void {

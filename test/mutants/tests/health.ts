@@ -62,8 +62,8 @@ export const healthMutants: readonly Mutant[] = [
     rule: 'row: what has begun comes to its end before anything later begins',
     test: 'test/postgres/conf/queue.test.ts',
     name: 'a later write comes after',
-    find: 'const turn = this.#last.then(work);',
-    replace: 'const turn = work();',
+    find: 'return this.#inTurn(work);',
+    replace: 'return work();',
   },
   {
     id: 'pre_promote, another server',
