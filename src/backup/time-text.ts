@@ -1,7 +1,7 @@
 /** Reads a point in time as PostgreSQL, `date` and people write it. What has two readings is refused. */
 import { RealClock } from '../base/clock.ts';
 import { parseInstant } from '../core/model/schedule.ts';
-import { offsetAtInstant, offsetOf, offsetText } from './time-zones.ts';
+import { dateIn, localZone, offsetOf, offsetText } from './time-zones.ts';
 
 /** What relative times, abbreviations and the names of months depend on. */
 export interface Here {
@@ -16,8 +16,6 @@ export interface Moment {
   readonly iso: string;
 }
 
-type Day = readonly [year: number, month: number, day: number];
-
 const DAY_MS = 86_400_000;
 const UNITS: readonly (readonly [RegExp, number])[] = [
   [/^(s|secs?|seconds?)$/, 1000],
@@ -29,11 +27,12 @@ const UNITS: readonly (readonly [RegExp, number])[] = [
 const CLOCK =
   /(?<=^|[\sT])(\d\d?)(?::(\d\d)(?::(\d\d)([.,]\d+)?)?|(?=\s*[ap]m\b))(?:\s*([ap])m\b)?/i;
 const EXAMPLES = '"2026-03-01 14:05:00+01", "2026-03-01 14:05 Europe/Berlin" or "10 minutes ago"';
+const NO_SUCH_TIME = 'there is no such date or time';
 const UNREADABLE = `expected a time such as ${EXAMPLES}`;
 
 export function hereAndNow(): Here {
-  const { timeZone = 'UTC', locale } = new Intl.DateTimeFormat().resolvedOptions();
-  return { nowMs: new RealClock().wall().getTime(), timeZone, locale };
+  const { locale } = new Intl.DateTimeFormat().resolvedOptions();
+  return { nowMs: new RealClock().wall().getTime(), timeZone: localZone(), locale };
 }
 
 /** @throws Error says what is missing or ambiguous */
@@ -54,7 +53,7 @@ function inUtc(epochMs: number): Moment {
 
 function fromIso(iso: string): Moment {
   const instant = parseInstant(iso);
-  if (instant.kind !== 'instant') throw new Error('there is no such date or time');
+  if (instant.kind !== 'instant') throw new Error(NO_SUCH_TIME);
   return instant;
 }
 
@@ -85,12 +84,11 @@ function calendarTime(text: string, here: Here): Moment {
   if (surplus.length > 0) throw new Error(UNREADABLE);
   if (zone === undefined) throw new Error(needsZone(here));
   const words = [...before, ...after.filter((word) => word !== zone)];
-  const [year, month, day] = dayOf(words, zone, here);
   const [, hour = '', minute = '00', second = '00', fraction = '', half] = clock;
-  const two = (number: number): string => String(number).padStart(2, '0');
-  const wall = `${year}-${two(month)}-${two(day)}T${two(hourOf(Number(hour), half))}:${minute}:${second}${fraction}`;
-  const { epochMs: wallMs } = fromIso(`${wall}Z`);
-  return fromIso(wall + offsetText(offsetOf(zone, Math.floor(wallMs), here.timeZone)));
+  const wall = `${dayOf(words, zone, here)}T${hourOf(Number(hour), half)}:${minute}:${second}${fraction}`;
+  const time = parseInstant(wall);
+  if (time.kind !== 'no zone') throw new Error(NO_SUCH_TIME);
+  return fromIso(wall + offsetText(offsetOf(zone, time.local, here.timeZone)));
 }
 
 function needsZone({ timeZone }: Here): string {
@@ -107,46 +105,50 @@ function isDateWord(word: string, here: Here): boolean {
 
 function hourOf(hour: number, half: string | undefined): number {
   if (half === undefined) return hour;
-  if (hour < 1 || hour > 12) throw new Error('there is no such date or time');
+  if (hour < 1 || hour > 12) throw new Error(NO_SUCH_TIME);
   return (hour % 12) + (half.toLowerCase() === 'p' ? 12 : 0);
 }
 
-function dayOf(words: readonly string[], zone: string, here: Here): Day {
+function dayOf(words: readonly string[], zone: string, here: Here): Temporal.PlainDate {
   const text = words.join(' ').toLowerCase();
-  if (/^(|today|yesterday)$/.test(text)) {
-    const wallMs = here.nowMs + offsetAtInstant(zone, here.nowMs, here.timeZone) * 60_000;
-    const date = new Date(wallMs - (text === 'yesterday' ? DAY_MS : 0));
-    return [date.getUTCFullYear(), date.getUTCMonth() + 1, date.getUTCDate()];
-  }
+  if (/^(|today|yesterday)$/.test(text))
+    return dateIn(zone, here.nowMs, here.timeZone).subtract({ days: text === 'yesterday' ? 1 : 0 });
   const [first = '', ...rest] = words;
   // In some languages a weekday and a month have the same abbreviation.
   const isWeekday = words.length !== 3 && weekdaysOf(first, here).length > 0;
   const parts = isWeekday ? rest : words;
   const day = parts.length === 1 ? numericDay(parts.join(''), here) : namedDay(parts, here);
-  const weekday = new Date(Date.UTC(day[0], day[1] - 1, day[2])).getUTCDay();
-  if (isWeekday && !weekdaysOf(first, here).includes(weekday))
+  if (isWeekday && !weekdaysOf(first, here).includes(day.dayOfWeek % 7))
     throw new Error(`that date is not a ${first}`);
   return day;
 }
 
-function numericDay(word: string, here: Here): Day {
+function dateOf(year: number, month: number, day: number): Temporal.PlainDate {
+  try {
+    return new Temporal.PlainDate(year, month, day);
+  } catch {
+    throw new Error(NO_SUCH_TIME);
+  }
+}
+
+function numericDay(word: string, here: Here): Temporal.PlainDate {
   const parts = word.split(/[-/.]/);
   if (!parts.every((part) => /^\d+$/.test(part))) return namedDay(parts, here);
   const [first = 0, second = 0, third = 0] = parts.map(Number);
-  if (parts.length === 3 && parts[0]?.length === 4) return [first, second, third];
+  if (parts.length === 3 && parts[0]?.length === 4) return dateOf(first, second, third);
   if (parts.length !== 3 || parts[2]?.length !== 4) throw new Error(UNREADABLE);
-  if (word.includes('.') || first > 12 || first === second) return [third, second, first];
-  if (second > 12) return [third, first, second];
+  if (word.includes('.') || first > 12 || first === second) return dateOf(third, second, first);
+  if (second > 12) return dateOf(third, first, second);
   throw new Error(`${word} can begin with the day or the month; write the date as YYYY-MM-DD`);
 }
 
-function namedDay(words: readonly string[], here: Here): Day {
+function namedDay(words: readonly string[], here: Here): Temporal.PlainDate {
   const year = words.find((word) => /^\d{4}$/.test(word));
   const day = words.find((word) => /^\d\d?(\.|st|nd|rd|th)?$/i.test(word));
   const month = words.map((word) => monthOf(word, here)).find((one) => one !== undefined);
   if (day === undefined || month === undefined || words.length > 3) throw new Error(UNREADABLE);
   if (year === undefined) throw new Error('the date needs a year with four digits');
-  return [Number(year), month, Number.parseInt(day, 10)];
+  return dateOf(Number(year), month, Number.parseInt(day, 10));
 }
 
 function monthOf(word: string, here: Here): number | undefined {

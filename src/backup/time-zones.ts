@@ -1,7 +1,6 @@
 /** Time zones as people write them: offsets, abbreviations and IANA names. Offsets are minutes east of UTC. */
 
-const MINUTE_MS = 60_000;
-const DAY_MS = 86_400_000;
+type LocalTime = Temporal.PlainDateTime;
 
 /** Hours, as in PostgreSQL's default set. Where the tz database has several meanings, all are listed. */
 // biome-ignore format: a table
@@ -32,11 +31,12 @@ export function offsetText(offset: number): string {
   return `${offset < 0 ? '-' : '+'}${two(Math.abs(offset) / 60)}:${two(Math.abs(offset) % 60)}`;
 }
 
-function offsetAt(timeZone: string, epochMs: number): number {
-  const text = new Intl.DateTimeFormat('en', { timeZone, timeZoneName: 'longOffset' }).format(
-    epochMs,
-  );
-  return numericOffset(/GMT([+-]\d\d:\d\d)/.exec(text)?.[1] ?? '') ?? 0;
+const offsetAt = (moment: Temporal.ZonedDateTime): number => moment.offsetNanoseconds / 60e9;
+
+/** This machine's zone. For a TZ such as `UTC-3` it is the offset, whereas `Temporal.Now` would answer UTC. */
+export function localZone(): string {
+  const { timeZone = 'Etc/Unknown' } = new Intl.DateTimeFormat().resolvedOptions();
+  return timeZone === 'Etc/Unknown' ? offsetText(-new Date().getTimezoneOffset()) : timeZone;
 }
 
 function numericOffset(text: string): number | null {
@@ -45,38 +45,39 @@ function numericOffset(text: string): number | null {
   return (sign === '-' ? -1 : 1) * (Number(hours) * 60 + Number(minutes));
 }
 
-/** The offset of `zone` at an instant, to find the date there. */
-export function offsetAtInstant(zone: string, epochMs: number, localZone: string): number {
-  return isName(zone) ? offsetAt(zone, epochMs) : offsetOf(zone, epochMs, localZone);
+/** The date in `zone` at an instant. */
+export function dateIn(zone: string, epochMs: number, ownZone: string): Temporal.PlainDate {
+  const utc = Temporal.Instant.fromEpochMilliseconds(Math.floor(epochMs)).toZonedDateTimeISO('UTC');
+  const id = isName(zone) ? zone : offsetText(offsetOf(zone, utc.toPlainDateTime(), ownZone));
+  return utc.withTimeZone(id).toPlainDate();
 }
 
 /**
- * @param wallMs the local date and time, counted as if it were UTC
- * @param localZone of this machine; it decides between the meanings of an abbreviation, as in the output of `date`
+ * @param ownZone of this machine; it decides between the meanings of an abbreviation, as in the output of `date`
  * @throws Error the zone is unknown, or the time is ambiguous in it
  */
-export function offsetOf(zone: string, wallMs: number, localZone: string): number {
+export function offsetOf(zone: string, time: LocalTime, ownZone: string): number {
   const numeric = numericOffset(zone);
   if (numeric !== null) return numeric;
   if (/^(UTC?|GMT)[+-]\d/i.test(zone))
     throw new Error(
       `${zone} is ambiguous, because PostgreSQL reverses its sign; write the offset alone, such as +01 for one hour east of UTC`,
     );
-  if (isName(zone)) return offsetInRegion(zone, wallMs);
+  if (isName(zone)) return offsetInRegion(zone, time);
   const name = zone.toUpperCase();
   const meanings = ABBREVIATIONS[name]?.map((hours) => hours * 60);
   if (meanings === undefined)
     throw new Error(
       `${zone} is not a known time zone; write an offset or a name like Europe/Berlin`,
     );
+  const local = offsetAt(time.toZonedDateTime(ownZone));
   // The Philippines write PST too.
-  if (name === 'PST' && localZone === 'Asia/Manila') return offsetAt(localZone, wallMs);
-  const local = offsetAt(localZone, wallMs);
+  if (name === 'PST' && ownZone === 'Asia/Manila') return local;
   const [offset = 0, ...others] = meanings.includes(local) ? [local] : meanings;
   if (others.length > 0)
     throw new Error(`${zone} can mean ${meanings.map(offsetText).join(' or ')}; write the offset`);
   const region = WINTER_TIME_OF[name];
-  if (region !== undefined && !offsetsInRegion(region, wallMs).includes(offset))
+  if (region !== undefined && !offsetsInRegion(region, time).includes(offset))
     throw new Error(
       `${zone} is ${offsetText(offset)}, but ${region} is on summer time then; write ${offsetText(offset)} or ${region}`,
     );
@@ -87,7 +88,7 @@ function isName(zone: string): boolean {
   // ICU also takes abbreviations such as BST, in meanings of its own.
   if (!/^[a-z]+\/|^[a-z]{5,}$/i.test(zone)) return false;
   try {
-    offsetAt(zone, 0);
+    new Temporal.ZonedDateTime(0n, zone);
     return true;
   } catch {
     return false;
@@ -95,14 +96,16 @@ function isName(zone: string): boolean {
 }
 
 /** None in the hour that the clocks skip, two in the hour that they repeat. */
-function offsetsInRegion(zone: string, wallMs: number): number[] {
-  const near = new Set([-DAY_MS, DAY_MS].map((shift) => offsetAt(zone, wallMs + shift)));
-  return [...near].filter((offset) => offsetAt(zone, wallMs - offset * MINUTE_MS) === offset);
+function offsetsInRegion(zone: string, time: LocalTime): number[] {
+  const readings = (['earlier', 'later'] as const)
+    .map((disambiguation) => time.toZonedDateTime(zone, { disambiguation }))
+    .filter((moment) => time.equals(moment.toPlainDateTime()));
+  return [...new Set(readings.map(offsetAt))];
 }
 
 /** @throws Error the clocks skip that time, or repeat it */
-export function offsetInRegion(zone: string, wallMs: number): number {
-  const offsets = offsetsInRegion(zone, wallMs);
+export function offsetInRegion(zone: string, time: LocalTime): number {
+  const offsets = offsetsInRegion(zone, time);
   if (offsets[0] === undefined) throw new Error(`the clocks in ${zone} skip that time`);
   if (offsets.length > 1)
     throw new Error(

@@ -1,5 +1,5 @@
 /** Parses the time of a scheduled restart or switchover. */
-import { offsetInRegion, offsetText } from '../backup/time-zones.ts';
+import { localZone, offsetInRegion, offsetText } from '../backup/time-zones.ts';
 import { messageOf } from '../base/errors.ts';
 import { parseInstant } from '../core/model/schedule.ts';
 import { CtlError } from '../procedures/errors.ts';
@@ -15,13 +15,8 @@ export function parseWhen(text: string): string | null {
   if (text.toLowerCase() === 'now') return null;
   const instant = parseInstant(text);
   if (instant.kind === 'instant') return instant.iso;
-  if (instant.kind === 'no zone') {
-    const [date = '', time = '00:00'] = text.trim().split(/[T ]\s*/);
-    const wall = parseInstant(`${date}T${time}Z`);
-    const here =
-      wall.kind === 'instant' && parseInstant(`${date}T${time}${localOffset(text, wall.epochMs)}`);
-    if (here && here.kind === 'instant') return here.iso;
-  }
+  if (instant.kind === 'no zone')
+    return parseWhen(`${instant.local}${localOffset(text, instant.local)}`);
   throw new CtlError(
     `Unable to parse scheduled timestamp (${text}). It should be in an unambiguous format (e.g. ISO 8601)`,
   );
@@ -34,16 +29,10 @@ export function nextHour(now: Date): string {
   return local.toISOString().slice(0, 16);
 }
 
-/**
- * This machine's offset from UTC, such as `+02:00`.
- * @param wallMs the local date and time, counted as if it were UTC
- */
-function localOffset(text: string, wallMs: number): string {
-  const { timeZone } = new Intl.DateTimeFormat().resolvedOptions();
-  // An empty TZ gives no zone, and the C library then uses UTC.
-  if (timeZone === 'Etc/Unknown') return offsetText(0);
+/** This machine's offset from UTC at that time, such as `+02:00`. */
+function localOffset(text: string, time: Temporal.PlainDateTime): string {
   try {
-    return offsetText(offsetInRegion(timeZone, Math.floor(wallMs)));
+    return offsetText(offsetInRegion(localZone(), time));
   } catch (error) {
     throw new CtlError(`${text} cannot be used, because ${messageOf(error)}`);
   }

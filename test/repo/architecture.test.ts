@@ -124,7 +124,7 @@ describe('the architecture', () => {
 
   it('has a pure core: nothing from outside, no clock, no promise', () => {
     const impure = files('src/core').filter((file) =>
-      /from '(?!\.)|\bDate\b|performance\.|process\.|setTimeout|\bPromise\b|\basync\b|\bawait\b/.test(
+      /from '(?!\.)|\bDate\b|Temporal\.Now|performance\.|process\.|setTimeout|\bPromise\b|\basync\b|\bawait\b/.test(
         text(file).replace(/\/\*[\s\S]*?\*\/|\/\/.*$/gm, ''),
       ),
     );

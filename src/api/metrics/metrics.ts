@@ -6,6 +6,7 @@
 import { PATRONI_PROTOCOL_VERSION } from '../../base/version.ts';
 import type { MemberState } from '../../core/model/model.ts';
 import { replicationState } from '../../core/model/replication-state.ts';
+import { parseInstant } from '../../core/model/schedule.ts';
 import { syncRole } from '../../protocol/cluster-body.ts';
 import type { ClusterStatus } from '../../protocol/cluster-status.ts';
 import type { Snapshot } from '../../status/status.ts';
@@ -62,10 +63,8 @@ const ofStandby =
 
 /** Seconds since the epoch of `2026-07-01 12:00:00.123456+00:00`, with the microseconds; 0: none. */
 function epochSeconds(text: string | null): number {
-  const [, date, time, fraction = '', zone] =
-    /^(\S+) (\d\d:\d\d:\d\d)(\.\d+)?(.*)$/.exec(text ?? '') ?? [];
-  const whole = Date.parse(`${date}T${time}${zone}`) / 1000;
-  return Number.isFinite(whole) ? Number(`${whole}${fraction}`) : 0;
+  const instant = parseInstant(text ?? '');
+  return instant.kind === 'instant' ? Math.round(instant.epochMs * 1000) / 1e6 : 0;
 }
 
 function hasSyncRole(snapshot: Snapshot, role: 'sync_standby' | 'quorum_standby'): boolean {
