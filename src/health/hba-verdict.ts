@@ -1,5 +1,6 @@
 /** Predicts what pg_hba rules that are not loaded yet will say to a login. Pure. */
-import { BlockList, isIP } from 'node:net';
+import { isIP } from 'node:net';
+import { covers, networkOf } from '../base/net/networks.ts';
 import type { HbaRule } from '../protocol/diagnostics.ts';
 
 export interface Connection {
@@ -52,25 +53,11 @@ function matchesDatabase(name: string, { database, user }: Connection): Answer {
   return name === 'all' || (name === 'sameuser' ? user : name) === database;
 }
 
-/** Every round of checks asks about the same few pairs, and a BlockList is costly to create and to collect. */
-const addressAnswers = new Map<string, Answer>();
-const MAX_ADDRESS_ANSWERS = 1000;
-
 function matchesAddress(network: string, address: string): Answer {
   if (network === 'all') return true;
-  const pair = `${network} ${address}`;
-  if (addressAnswers.size >= MAX_ADDRESS_ANSWERS) addressAnswers.clear();
-  if (!addressAnswers.has(pair)) addressAnswers.set(pair, isInNetwork(network, address));
-  return addressAnswers.get(pair) ?? null;
-}
-
-function isInNetwork(network: string, address: string): Answer {
-  const [, base = '', bits] = /^(.*)\/(\d+)$/.exec(network) ?? [];
-  const [family, mostBits] = isIP(base) === 6 ? (['ipv6', 128] as const) : (['ipv4', 32] as const);
-  if (isIP(base) === 0 || isIP(address) === 0 || Number(bits) > mostBits) return null;
-  const list = new BlockList();
-  list.addSubnet(base, Number(bits), family);
-  return isIP(base) === isIP(address) && list.check(address, family);
+  // A rule may also name a host or `samenet`, which cannot be judged here.
+  if (!network.includes('/') || networkOf(network) === null || isIP(address) === 0) return null;
+  return covers([network], address.replace(/%.*/, ''));
 }
 
 export function ruleText({ type, databases, users, address, method }: HbaRule): string {

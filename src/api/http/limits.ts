@@ -2,6 +2,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { isIP, type Server, type Socket } from 'node:net';
 import type { Clock } from '../../base/clock.ts';
+import { ipv6Groups } from '../../base/net/networks.ts';
 import { type ProblemName, problem } from '../errors.ts';
 
 /** Requests that an address may make at once, and how many more each second. */
@@ -72,12 +73,7 @@ export class RateLimit {
  */
 export function networkOf(address: string): string {
   if (isIP(address) !== 6 || address.includes('.')) return address;
-  const [before = '', after] = address.split('::');
-  const groups = before === '' ? [] : before.split(':');
-  // `::` stands for groups of zeros.
-  const behind = after ? after.split(':') : [];
-  while (groups.length + behind.length < 8) groups.push('0');
-  return `${[...groups, ...behind].slice(0, 4).join(':')}::/64`;
+  return `${ipv6Groups(address).slice(0, 4).join(':')}::/64`;
 }
 
 /**
