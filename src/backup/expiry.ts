@@ -3,7 +3,7 @@
  * abandoned or not Tenure's.
  */
 import * as z from 'zod';
-import { shellLine } from '../config/backup.ts';
+import { shellLine } from '../base/shell.ts';
 import type { Config } from '../config/config.ts';
 import { type BackupSection, KEEP_ALL } from '../config/schema/backup.ts';
 import { parseBoolean } from '../config/schema/values.ts';

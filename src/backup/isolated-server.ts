@@ -5,6 +5,7 @@
 import { mkdtemp, open, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { escapeIdentifier } from 'pg';
 import { readIfThere, writeAtomically } from '../base/files.ts';
 import { identify, type ProcessIdentity, signalProcess } from '../base/proc.ts';
 import { settingLine } from '../postgres/conf/conftext.ts';
@@ -164,7 +165,7 @@ async function createSuperuser(
   folder: string,
 ): Promise<void> {
   const script = join(folder, 'superuser.sql');
-  const role = `"${superuser.replaceAll('"', '""')}"`;
+  const role = escapeIdentifier(superuser);
   await writeFile(script, `CREATE ROLE ${role}\nALTER ROLE ${role} LOGIN SUPERUSER\n`);
   const input = await open(script);
   const args = [

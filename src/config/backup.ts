@@ -1,5 +1,6 @@
 /** What `tenure.backup` means for PostgreSQL's settings and for replica creation. */
 import { join, normalize } from 'node:path';
+import { shellLine } from '../base/shell.ts';
 import type { CustomMethod } from '../postgres/options.ts';
 import type { Config } from './config.ts';
 import { type BackupSection, FETCH_TIMEOUT_MS, parseBucket, type Repo } from './schema/backup.ts';
@@ -63,12 +64,6 @@ export const repositoryPath = ({ repository }: BackupSection): string =>
 
 export function stanzaOf({ scope, tenure }: Config): string {
   return tenure.backup?.stanza ?? scope.replace(/[^\w-]/g, '_');
-}
-
-export function shellLine(words: readonly string[]): string {
-  return words
-    .map((word) => (/^[\w=./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`))
-    .join(' ');
 }
 
 /** Quoted for archive_command and restore_command, where % starts a placeholder. */

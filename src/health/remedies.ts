@@ -1,6 +1,8 @@
 /** Builds commands for the operator to paste. Every name is quoted for SQL, libpq, YAML and the shell as needed. */
 
 import { dirname, join, resolve } from 'node:path';
+import { escapeIdentifier as identifier, escapeLiteral as literal } from 'pg';
+import { shellQuoted } from '../base/shell.ts';
 import { asUser, sudo } from '../base/system-commands.ts';
 import type { Diagnostics } from '../protocol/diagnostics.ts';
 import {
@@ -15,6 +17,8 @@ import {
 } from './facts.ts';
 import { admits } from './hba-verdict.ts';
 
+export { identifier, literal };
+
 export function shell(...words: readonly string[]): string {
   return words.map(shellWord).join(' ');
 }
@@ -24,15 +28,11 @@ function shellWord(word: string): string {
   // Control characters must not reach the terminal.
   if (/\p{Cc}/u.test(word)) return `$'${word.replace(/[\p{Cc}'\\]/gu, hexEscape)}'`;
   if (word.includes("'") && !/["$`\\!]/.test(word)) return `"${word}"`;
-  return `'${word.replaceAll("'", "'\\''")}'`;
+  return shellQuoted(word);
 }
 
 export const hexEscape = (character: string): string =>
   Buffer.from(character).toString('hex').replace(/../g, '\\x$&');
-
-/** For SQL and pg_hba.conf. */
-export const identifier = (name: string): string => `"${name.replaceAll('"', '""')}"`;
-export const literal = (text: string): string => `'${text.replaceAll("'", "''")}'`;
 
 /** On the machines of `init` and `join`, an operator's own account can read neither the configuration nor the passwords. */
 const needsSudo = ({ services, options }: Facts): boolean =>

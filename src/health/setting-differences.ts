@@ -1,6 +1,5 @@
 /** The settings that would change if a standby replaced the primary. `doctor` and the plan of a switchover name them. Pure. */
 import type { Diagnostics, ServerSetting } from '../protocol/diagnostics.ts';
-import { literal } from './remedies.ts';
 
 export interface SettingDifference {
   readonly parameter: string;
@@ -85,6 +84,6 @@ export function describeDifference(
   if (!isShown(difference))
     return `${parameter} has another value on ${standbyName} than on ${primaryName}`;
   const on = (setting: ServerSetting | undefined, name: string): string =>
-    `${setting === undefined ? 'at its default' : literal(setting.value)} on ${name}`;
+    `${setting === undefined ? 'at its default' : `'${setting.value}'`} on ${name}`;
   return `${parameter} is ${on(standby, standbyName)} and ${on(primary, primaryName)}`;
 }

@@ -2,6 +2,7 @@
 import { appendFile, mkdtemp, readdir, readFile, writeFile } from 'node:fs/promises';
 import { availableParallelism, tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
+import { escapeIdentifier } from 'pg';
 import { messageOf } from '../base/errors.ts';
 import { fileMode } from '../base/files.ts';
 import { settingLine } from '../postgres/conf/conftext.ts';
@@ -116,7 +117,7 @@ export async function pluginsToAllow(conversion: Conversion): Promise<string | n
   if (usual === undefined) return null;
   const more = inventory.outputPlugins
     .filter((name) => !usual.includes(name))
-    .map((name) => (/^[a-z\d_]+$/.test(name) ? name : `"${name.replaceAll('"', '""')}"`));
+    .map((name) => (/^[a-z\d_]+$/.test(name) ? name : escapeIdentifier(name)));
   return more.length === 0 ? null : [...usual, ...more].join(',');
 }
 

@@ -1,4 +1,5 @@
 /** Rebuilds the indexes whose collation or functions have changed with an upgrade. Can be repeated after a crash. */
+import { escapeIdentifier } from 'pg';
 import { messageOf } from '../base/errors.ts';
 import type { Reindexing } from '../core/model/upgrade.ts';
 import { localMaintenance } from '../postgres/sql/maintenance-session.ts';
@@ -22,7 +23,7 @@ export async function rebuildIndexes(work: Work, versions: Versions): Promise<Re
       async (error: unknown): Promise<Reindexing> => {
         work.signal.throwIfAborted();
         await select(parts, 'SELECT 1');
-        const statement = `REINDEX DATABASE "${database.replaceAll('"', '""')}"; -- ${messageOf(error)}`;
+        const statement = `REINDEX DATABASE ${escapeIdentifier(database)}; -- ${messageOf(error)}`;
         return { rebuilt: 0, left: [statement], unverified: [], outdated: [] };
       },
     );

@@ -170,9 +170,11 @@ describe('the architecture', () => {
   });
 
   it('talks to etcd and to PostgreSQL in one place each', () => {
+    const quoting = /import \{( escape\w+( as \w+)?,?)+ \} from 'pg'/;
     const outside = (library: string, folder: string): string[] =>
       files('src').filter(
-        (file) => !file.startsWith(folder) && text(file).includes(`from '${library}'`),
+        (file) =>
+          !file.startsWith(folder) && text(file).replace(quoting, '').includes(`from '${library}'`),
       );
     expect(outside('etcd3', 'src/store/')).toEqual([]);
     expect(

@@ -1,11 +1,14 @@
 /** The few statements that setting up and removing a machine run. */
 
 import { resolve } from 'node:path';
+import { escapeIdentifier as identifier, escapeLiteral as literal } from 'pg';
 import { clock, within } from '../../base/clock.ts';
 import { FALLBACK_DATABASE, lacksDatabase } from '../../postgres/sql/session.ts';
 import { runUserQuery, VARIABLES } from '../../postgres/sql/user-query.ts';
 import type { QueryOutcome } from '../../postgres/sql/user-query-types.ts';
 import { type Machine, readDocument, readPasswords, serverTrust, textAt } from '../settings.ts';
+
+export { identifier, literal };
 
 const TIMEOUT_MS = 30_000;
 
@@ -108,9 +111,6 @@ export async function remoteSql(machine: Machine, host: string, port: number): P
     ...tlsVariables(machine, port),
   });
 }
-
-export const identifier = (name: string): string => `"${name.replaceAll('"', '""')}"`;
-export const literal = (text: string): string => `E'${text.replace(/['\\]/g, '$&$&')}'`;
 
 export async function isStandby(sql: Sql): Promise<boolean> {
   return (await sql('SELECT pg_is_in_recovery()'))[0]?.[0] === true;

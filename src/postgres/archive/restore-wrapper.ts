@@ -4,6 +4,7 @@
  * the wrapper through files, because PostgreSQL 13 needs a restart to change `restore_command`.
  */
 import { join } from 'node:path';
+import { shellQuoted } from '../../base/shell.ts';
 import type { ServerSettings } from '../postgres.ts';
 import { STUB_REASON } from '../wal/history.ts';
 
@@ -53,8 +54,7 @@ export function isWrapper(commandLine: string): boolean {
   return /test -e '.*\/restore\.skip' && exit 1; /.test(commandLine);
 }
 
-const quote = (text: string): string => `'${text.replaceAll("'", "'\\''")}'`;
-const path = (text: string): string => quote(text).replaceAll('%', '%%');
+const path = (text: string): string => shellQuoted(text).replaceAll('%', '%%');
 
 /** An empty history file for every number would make PostgreSQL search for the newest timeline for ever. */
 const IS_HISTORY = [
@@ -109,7 +109,7 @@ export function wrapRestoreCommand(
     'sleep 1',
   ];
   return [
-    `tenure_command=${quote(command)}`,
+    `tenure_command=${shellQuoted(command)}`,
     // Backups contain this setting. Their recovery ends at the first missing file, so it must see every error.
     'test -e recovery.signal && ! test -e standby.signal && exec /bin/sh -c "$tenure_command"',
     'PATH=$PATH:/usr/bin:/bin',
@@ -125,7 +125,7 @@ export function wrapRestoreCommand(
 /** The outer `timeout` ends only the waiting shell. PostgreSQL logs a warning for status 1. */
 function wrapHook(command: string, statusFile: string): string {
   const limited = `timeout -s KILL ${HOOK_LIMIT_SECONDS} sh -c "$0"; s=$?; echo $s >"$1"; exit $s`;
-  return `echo running >${path(statusFile)}; timeout --foreground ${HOOK_WAIT_SECONDS} sh -c '(${limited}); exit $?' ${quote(command)} ${path(statusFile)}; case $? in 0|124) ;; *) exit 1;; esac`;
+  return `echo running >${path(statusFile)}; timeout --foreground ${HOOK_WAIT_SECONDS} sh -c '(${limited}); exit $?' ${shellQuoted(command)} ${path(statusFile)}; case $? in 0|124) ;; *) exit 1;; esac`;
 }
 
 export function withWrappedCommands(

@@ -4,6 +4,7 @@
  */
 import { access, mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { escapeIdentifier } from 'pg';
 import { fileMode, readIfThere, removeIfThere, writeAtomically } from '../../base/files.ts';
 import { signalProcess } from '../../base/proc.ts';
 import { isRecoverySetting, parseSettingLine, unquoteSetting } from '../conf/conftext.ts';
@@ -126,7 +127,7 @@ export async function saveAccessRules({
 }
 
 async function superuserOnlyRules({ options, places, listen }: Parts): Promise<readonly string[]> {
-  const user = `"${options.superuser.username.replaceAll('"', '""')}"`;
+  const user = escapeIdentifier(options.superuser.username);
   const target = await localTarget(places, listen, options.useUnixSocket ?? false, undefined);
   // A host name may resolve to any local address; `localhost` is often ::1.
   const address = /^[\d.]+$/.test(target.host)

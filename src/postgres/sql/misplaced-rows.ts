@@ -1,4 +1,5 @@
 /** Finds the rows that break their partition's bounds or a check constraint under a new sort order. No index repairs those. */
+import { escapeLiteral } from 'pg';
 import { messageOf } from '../../base/errors.ts';
 import { type RowRule, WITHOUT_SORT_ORDER } from './collations.ts';
 import { textOf } from './index-marks.ts';
@@ -60,7 +61,7 @@ function statementFor({ table, owner, condition, isInherited, searchPath }: Chec
 /** An UPDATE through the partitioned table moves a row that does not belong in its partition. */
 function remedy({ table, condition, root, column }: Check, rule: RowRule, count: string): string {
   const where = `(${condition}) IS FALSE`;
-  const name = `'${table.replaceAll("'", "''")}'`;
+  const name = escapeLiteral(table);
   return root === undefined
     ? `SELECT * FROM ${table} WHERE ${where}; -- correct the rows that break ${rule.description}: ${count}`
     : `UPDATE ${root} SET ${column} = ${column} WHERE tableoid = ${name}::regclass AND ${where}; -- rows in the wrong partition: ${count}`;

@@ -4,6 +4,7 @@ import { chmod, mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { isContainerMachine } from '../../../base/container.ts';
 import { exists, removeIfThere, writeAtomically } from '../../../base/files.ts';
+import { shellLine } from '../../../base/shell.ts';
 import { sudo, withPrivileges } from '../../../base/system-commands.ts';
 import { type Account, become, isRoot } from '../../../base/users/account.ts';
 import { keepFiles } from '../../../base/users/kept-files.ts';
@@ -203,9 +204,7 @@ export function startStep(host: Host, machine: Machine): Step {
       details: systemd ? services.map(({ file }) => join(layout.units, file[0])) : [],
       run: () => startServices(host, machine),
     };
-  const quoted = (word: string): string =>
-    /^[\w./@+-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
-  const commands = services.map(({ command }) => command.map(quoted).join(' '));
+  const commands = services.map(({ command }) => shellLine(command));
   return {
     title: 'Start the services',
     details: commands,

@@ -5,6 +5,7 @@ import { basename, dirname, join, relative } from 'node:path';
 import { clock } from '../../../../base/clock.ts';
 import { messageOf } from '../../../../base/errors.ts';
 import { exists, readIfThere } from '../../../../base/files.ts';
+import { shellQuoted } from '../../../../base/shell.ts';
 import { DEFAULT_PORTS } from '../../../../machines/layout.ts';
 import { type Sql, socketSql } from '../../../../machines/postgres/sql.ts';
 import { output } from '../../../../machines/system/programs.ts';
@@ -59,7 +60,7 @@ export async function startServer(
     synchronous_standby_names: '',
   };
   const options = Object.entries({ ...server.settings, ...own }).map(
-    (pair) => `-c '${pair.join('=').replaceAll("'", "'\\''")}'`,
+    (pair) => `-c ${shellQuoted(pair.join('='))}`,
   );
   try {
     await pgCtl(server, '-l', log, `--options=${options.join(' ')}`, 'start');
