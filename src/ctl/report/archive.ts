@@ -1,7 +1,7 @@
-/** Builds the .tar.gz in memory, because the disk may be the fault. Pure. */
+/** Builds the .tar.gz in memory, because the disk may be the fault. */
+import { buffer } from 'node:stream/consumers';
 import { gzipSync } from 'node:zlib';
-
-const BLOCK = 512;
+import { pack } from 'tar-stream';
 
 /** Names come from etcd and from other machines, so none may lead out of the archive's folder. */
 export function safeName(name: string): string {
@@ -9,28 +9,10 @@ export function safeName(name: string): string {
 }
 
 /** @param files by their paths */
-export function tarGzip(files: ReadonlyMap<string, string>, time: Date): Buffer {
-  const blocks = [...files].flatMap(([path, text]) => {
-    const content = Buffer.from(text);
-    const padding = Buffer.alloc((BLOCK - (content.length % BLOCK)) % BLOCK);
-    return [header(path, content.length, time), content, padding];
-  });
-  return gzipSync(Buffer.concat([...blocks, Buffer.alloc(2 * BLOCK)]));
-}
-
-/** The POSIX ustar header of a regular file. */
-function header(path: string, size: number, time: Date): Buffer {
-  const names = path.split('/').map(safeName);
-  const octal = (value: number, digits: number): string => value.toString(8).padStart(digits, '0');
-  const block = Buffer.alloc(BLOCK);
-  block.write(names.pop() ?? '', 0);
-  const [mode, owner, seconds] = [octal(0o600, 7), octal(0, 7), Math.floor(time.getTime() / 1000)];
-  // The checksum's own field counts as spaces, and the type 0 follows it.
-  const fields = [mode, owner, owner, octal(size, 11), octal(seconds, 11), `${' '.repeat(8)}0`];
-  block.write(fields.join('\0'), 100);
-  block.write('ustar\u000000', 257);
-  block.write(names.join('/'), 345, 155);
-  const checksum = block.reduce((sum, byte) => sum + byte, 0);
-  block.write(`${octal(checksum, 6)}\0`, 148);
-  return block;
+export async function tarGzip(files: ReadonlyMap<string, string>, mtime: Date): Promise<Buffer> {
+  const archive = pack();
+  for (const [path, text] of files)
+    archive.entry({ name: path.split('/').map(safeName).join('/'), mode: 0o600, mtime }, text);
+  archive.finalize();
+  return gzipSync(await buffer(archive));
 }

@@ -79,7 +79,7 @@ export async function report(
     for (const [path, folder] of folders)
       for (const [name, text] of Object.entries(folder.files))
         files.set(`${top}/${path}/${name}`, text);
-    const archive = tarGzip(files, time);
+    const archive = await tarGzip(files, time);
     await output.write(archive);
     const result = `Wrote ${output.name} (${Math.ceil(archive.length / 1024)} kB)`;
     terminal[file === '-' ? 'warn' : 'say']([...gaps, result, notice].join('\n'));

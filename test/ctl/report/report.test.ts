@@ -183,11 +183,11 @@ it('shortens a part that is too large for one answer, and says so', () => {
   expect(unpack({ gzip }).missing).toHaveProperty(['the start of log']);
 });
 
-it('writes an archive that tar reads, with no path that leaves it', () => {
+it('writes an archive that tar reads, with no path that leaves it', async () => {
   const long = `members/${'n'.repeat(63)}/config/${'f'.repeat(60)}`;
   const files = { 'top/../a b': 'é', 'top/empty': '', [`top/${long}`]: 'x'.repeat(512) };
   const path = join(folder, 'a.tar.gz');
-  writeFileSync(path, tarGzip(new Map(Object.entries(files)), new Date(0)));
+  writeFileSync(path, await tarGzip(new Map(Object.entries(files)), new Date(0)));
   expect(extract(path)).toEqual({ '_./a_b': 'é', empty: '', [long]: 'x'.repeat(512) });
 });
 
