@@ -1,4 +1,7 @@
 /** Tables as patronictl prints them (C-7.1): borders of `+`, `-` and `|`, with the title in the top border. */
+import { table as draw, getBorderCharacters } from 'table';
+
+const BORDER = { ...getBorderCharacters('ramac'), joinLeft: '+', joinJoin: '+', joinRight: '+' };
 
 export interface Column {
   readonly title: string;
@@ -12,39 +15,29 @@ export function table(
   columns: readonly Column[],
   rows: readonly (readonly string[])[],
 ): string {
-  const cells = rows.map((row) => row.map((cell) => cell.split('\n')));
-  const widths = columns.map((column, index) =>
-    cells
-      .flatMap((row) => row[index] ?? [])
-      .reduce((widest, line) => Math.max(widest, width(line)), width(column.title)),
+  const cells = [columns.map((column) => column.title), ...rows].map((row) =>
+    columns.map((_, index) => printable(row[index] ?? '')),
   );
-  const rule = `+${widths.map((size) => '-'.repeat(size + 2)).join('+')}+`;
-  const lineOf = (texts: readonly string[]): string => {
-    const padded = texts.map((text, index) => {
-      const space = ' '.repeat((widths[index] ?? 0) - width(text));
-      return columns[index]?.right ? space + text : text + space;
-    });
-    return `| ${padded.join(' | ')} |`;
-  };
-  const bodies = cells.map((row) => {
-    const height = Math.max(...row.map(({ length }) => length));
-    const lines = Array.from({ length: height }, (_, line) => row.map((cell) => cell[line] ?? ''));
-    return lines.map(lineOf).join('\n');
-  });
   // If any row has several lines, rules separate the rows.
-  const tall = bodies.some((body) => body.includes('\n'));
-  const body = bodies.length === 0 ? [] : [bodies.join(tall ? `\n${rule}\n` : '\n')];
-  const head = lineOf(columns.map((column) => column.title));
-  return [titled(rule, title), head, rule, ...body, rule].join('\n');
+  const isTall = cells.some((row) => row.some((cell) => cell.includes('\n')));
+  const text = draw(cells, {
+    border: BORDER,
+    columns: columns.map(({ right }) => ({ alignment: right ? 'right' : 'left' })),
+    drawHorizontalLine: (line, lines) => isTall || line <= 1 || line === lines,
+  });
+  const rule = text.slice(0, text.indexOf('\n'));
+  // patronictl closes an empty table with a second rule.
+  const end = rows.length === 0 ? `\n${rule}` : '';
+  return titled(rule, title) + text.slice(rule.length, -1) + end;
+}
+
+/** Shows a tab or another control character as its escape, because it has no width of its own. */
+function printable(text: string): string {
+  return text.replace(/[^\P{Cc}\n]/gu, (character) => JSON.stringify(character).slice(1, -1));
 }
 
 function titled(rule: string, title: string): string {
   if (title === '') return rule;
   const shown = ` ${title} `.slice(0, rule.length - 2);
   return `+${shown}${rule.slice(1 + shown.length)}`;
-}
-
-/** Counts code points, not UTF-16 units. */
-function width(text: string): number {
-  return [...text].length;
 }
