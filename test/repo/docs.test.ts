@@ -69,6 +69,13 @@ describe('the manual', () => {
     expect(files('docs/contributing/*.md').filter((page) => !listed.includes(page))).toEqual([]);
   });
 
+  it("has no link from a user's page to one for contributors, which the package lacks", () => {
+    const leaving = links.filter(
+      ({ file, target }) => !isForContributors(file) && isForContributors(target),
+    );
+    expect(leaving).toEqual([]);
+  });
+
   it('names source files that exist', () => {
     const named = references(pages, /(?<=`)(?:src|test|scripts|deploy)\/[\w./@-]+(?=`)/g);
     expect(named).not.toEqual([]);

@@ -5,7 +5,6 @@ import { parse } from 'yaml';
 import { DASHBOARD, QUERIES, RULES, selectorsOf, shipped } from './shipped.ts';
 
 it.each(RULES)('$alert has an entry in the manual, which leads to the same runbook', (rule) => {
-  // The rules of 0.5.0 link to these entries.
   const entries = shipped('../../docs/guide/monitoring.md').split(/^### /m);
   const entry = entries.find((one) => one.startsWith(`${rule.alert}\n`)) ?? '';
   const link = /Runbook: \[.*?\]\((.*?)\)/.exec(entry)?.[1];
