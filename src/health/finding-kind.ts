@@ -19,7 +19,7 @@ export interface FindingKind {
   readonly statesSince?: true;
 
   /**
-   * Load or a start causes it for a while, so it counts only after a minute. `under-load`: if all members answer.
+   * Load or a start causes it for a while, so it counts only after a minute, or with `always` after 35 s. `under-load`: if all members answer.
    * `at-a-start`: if a member is starting or being rewound.
    */
   readonly passes?: 'always' | 'under-load' | 'at-a-start';

@@ -57,7 +57,7 @@ export class Schedule {
     const settled = isSettled(status);
     const settledAt = this.#leader.since(settled ? `${status.leader?.name}` : '', at);
     const configuredAt = this.#configuration.since(
-      situation.configuration + refusalsIn(status),
+      situation.configuration + refusalsIn(status) + brokenStreamsIn(status),
       at,
     );
     const serversAt = this.#servers.since(serversOf(status), at);
@@ -165,6 +165,11 @@ function isSettled({
 function refusalsIn({ members }: ClusterStatus): string {
   const states = members.map(({ resources }) => resources?.failedLogin?.sqlState ?? '');
   return states.filter((state) => state !== '' && !state.startsWith('53')).join();
+}
+
+/** A standby that runs and does not stream may be refused, which only its login can show. */
+function brokenStreamsIn({ faults = [] }: ClusterStatus): string {
+  return faults.flatMap(({ id, member }) => (id === 'failover.not-streaming' ? member : [])).join();
 }
 
 /** The cheap facts whose change makes diagnostics outdated. */

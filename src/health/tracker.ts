@@ -15,8 +15,10 @@ import { SLOW } from './slow-members.ts';
 
 /** How long a finding must last. Just under two rounds of 5 s. */
 const BRIEF_MS = scaled(9000);
-/** The same for what load, a start or the end of maintenance causes for a while. */
+/** The same for what load or a start may have caused, and for a member that catches up after its maintenance. */
 const PASSING_MS = scaled(60_000);
+/** The same for the kinds that always have to wait. It leaves time for their message to arrive within a minute. */
+const SLOWNESS_MS = scaled(35_000);
 /** A slow member answers now and then. Its finding continues through a break this long, before and after it counts. */
 const SLOW_BREAK_MS = { suspected: scaled(30_000), raised: scaled(60_000) };
 /** How long a costly finding waits for a member that does not collect again. */
@@ -162,7 +164,9 @@ export class Tracker {
     const passes =
       mayPass({ ...finding, maintenance }, status) || this.#mayComeFromSlowness(found, seen);
     const passingAt = passes ? at : before?.passingAt;
-    const raised = !explained && (wasRaised || hasLasted(finding, { ...times, passingAt }, seen));
+    const raised =
+      !explained &&
+      (wasRaised || hasLasted({ ...finding, maintenance }, { ...times, passingAt }, seen));
     const lasts = elsewhere.length > 0 || at - times.firstAt >= BRIEF_MS;
     return {
       ...times,
@@ -202,7 +206,9 @@ function hasLasted(
 ): boolean {
   if (mayBeIsolated(status)) return false;
   const passing = passingAt !== undefined && at - passingAt < BRIEF_MS;
-  if (unexplainedMs < (passing ? PASSING_MS : BRIEF_MS)) return false;
+  const isSlowness = kindOf(finding.id).passes === 'always' && finding.maintenance === undefined;
+  const passingMs = isSlowness ? SLOWNESS_MS : PASSING_MS;
+  if (unexplainedMs < (passing ? passingMs : BRIEF_MS)) return false;
   if (!finding.costly) return true;
   // One slow answer, or members that were asked before and after a change, must not count.
   return diagnosedAt[unexplainedMs < SECOND_COLLECTION_MS ? 'oldest' : 'newest'] > suspectAt;

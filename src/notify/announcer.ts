@@ -1,9 +1,10 @@
 /** Writes failovers, discarded commits and changed findings into the journal. */
 import { scaled } from '../base/time-scale.ts';
 import type { ClusterStatus } from '../protocol/cluster-status.ts';
-import { type Change, ChangeTimer, differences, withChange } from './changes.ts';
+import { awaitsCause, type Change, ChangeTimer, differences, withChange } from './changes.ts';
 import type { Context } from './context.ts';
 import {
+  type Commits,
   type Condition,
   discarded,
   failover,
@@ -11,13 +12,13 @@ import {
   incidentCondition,
   isolation,
   lockout,
+  withCommits,
 } from './events.ts';
-import { beganTogether, incidentsOf } from './incidents.ts';
+import { beganTogether, incidentsOf, isMuted } from './incidents.ts';
 import { topicOf, withMessage } from './journal.ts';
 import type { ToldFinding } from './message.ts';
 import { isAuthor, type PeerState } from './peers.ts';
 import type { SharedJournal } from './shared-journal.ts';
-import { unknownWrites, type WriteReport, withWrites, writesOf } from './writes.ts';
 
 const IDLE_SYNC_MS = scaled(60_000);
 /** A member whose checks have not run for this long leaves the announcements to another. */
@@ -85,13 +86,15 @@ export class Announcer {
           content.machines?.includes(record.from ?? '') &&
           beganTogether(String(content.finding?.since), record.at ?? ''),
       );
-      const hasRejoined = status?.members.some(
-        (one) => one.name === record.from && one.replication?.upstream === record.to,
-      );
-      if (!incident && !hasRejoined && at - since < AFTERMATH_MS) continue;
+      const isWell =
+        !status?.health?.confirming &&
+        status?.members.some(
+          (one) => one.name === record.from && one.replication?.upstream === record.to,
+        );
+      if (!incident && !isWell && at - since < AFTERMATH_MS) continue;
       const origin = { ...shared.origin(), author: record.to ?? '' };
       const { content } = failover(origin.cluster, record, incident?.content);
-      const told = { key, content: withWrites(content, this.#writes(status)) };
+      const told = { key, content: withCommits(content, this.#commits(status)) };
       shared.update(withMessage(journal, told, origin));
     }
   }
@@ -107,7 +110,7 @@ export class Announcer {
       const status = this.#statusAfter(found.at);
       const waited = this.#context.clock.wall().getTime() - Date.parse(found.at);
       if (status === null && Math.abs(waited) < AFTERMATH_MS) continue;
-      const told = { key, content: withWrites(content, this.#writes(status)) };
+      const told = { key, content: withCommits(content, this.#commits(status)) };
       shared.update(withMessage(journal, told, shared.origin()));
     }
   }
@@ -120,10 +123,12 @@ export class Announcer {
     if (at - this.#startedAt < QUIET_START_MS) return;
     if (this.#needsSync(status, at)) await shared.sync();
     const origin = shared.origin();
-    const due = this.#timer.due(this.#differences(status), at, origin.now);
+    const due = this.#timer
+      .due(this.#differences(status), at, origin.now)
+      .filter((change) => !awaitsCause(change, status, origin.now));
     if (due.length === 0 || !isAuthor(own(), shared.peers)) return;
-    const writes = this.#writes(status);
-    const changes = due.map((one) => ({ ...one, content: withWrites(one.content, writes) }));
+    const commits = this.#commits(status);
+    const changes = due.map((one) => ({ ...one, content: withCommits(one.content, commits) }));
     shared.update(changes.reduce((sum, one) => withChange(sum, one, origin), shared.journal));
   }
 
@@ -132,11 +137,12 @@ export class Announcer {
     return status && Date.parse(status.collectedAt) >= Date.parse(time ?? '') ? status : null;
   }
 
-  #writes(status: ClusterStatus | null): WriteReport {
+  #commits(status: ClusterStatus | null): Commits {
     const { name } = this.#context;
-    if (status === null) return unknownWrites(`the checks of ${name} have not run since`);
-    const isOutside = this.#isIsolated(status) || lockout(status, name) !== null;
-    return isOutside ? unknownWrites(`${name} cannot see the cluster`) : writesOf(status);
+    const verdict = status?.health?.verdict;
+    if (status && verdict && !this.#isIsolated(status) && !lockout(status, name)) return verdict;
+    const commits = `${name} cannot tell whether the cluster accepts writes.`;
+    return { writes: 'unknown', copies: null, commits };
   }
 
   #needsSync(status: ClusterStatus, now: number): boolean {
@@ -153,13 +159,19 @@ export class Announcer {
   }
 
   #isIsolated(status: ClusterStatus): boolean {
-    const isLockedOut = lockout(status, this.#context.name) !== null;
-    return !status.etcd.reachable && this.#shared.reachesNobody && !isLockedOut;
+    const { name } = this.#context;
+    const isFound = status.health?.findings.some(
+      ({ id, member, unverified }) => id === 'failover.isolated' && member === name && !unverified,
+    );
+    const reachesNobody = !status.etcd.reachable && this.#shared.reachesNobody;
+    return (isFound === true || reachesNobody) && lockout(status, name) === null;
   }
 
   #conditions(status: ClusterStatus): Condition[] {
     const { journal } = this.#shared;
-    return incidentsOf(journal, status.health?.findings ?? [], status.members).map((incident) => {
+    // An isolation is an event of its own, which its member announces, and any member clears.
+    const findings = status.health?.findings.filter(({ id }) => id !== 'failover.isolated') ?? [];
+    return incidentsOf(journal, findings, status.members).map((incident) => {
       const topic = topicOf(journal, incident.key);
       const isOpen = topic?.last.state === 'open' && !topic.silenced;
       return incidentCondition(incident, status, isOpen ? topic.last : undefined);
@@ -171,7 +183,10 @@ export class Announcer {
     const { journal, unreachable, reachesNobody } = this.#shared;
     const { name } = this.#context;
     const own = lockout(status, name) ?? (this.#isIsolated(status) ? isolation(name) : null);
-    if (own) return differences(journal, [own]).filter(({ key }) => key === own.key);
+    const isPlanned = status.health?.findings.some(
+      (one) => one.id === 'failover.isolated' && isMuted(one),
+    );
+    if (own) return differences(journal, [own]).filter(({ key }) => key === own.key && !isPlanned);
     const { lastReadAt } = status.etcd;
     const isAway = (key: string): boolean =>
       [...unreachable, ...this.silent].some((one) => isolation(one).key === key);

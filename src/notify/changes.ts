@@ -1,5 +1,6 @@
 /** Compares the conditions with what was announced, and holds back short and flapping ones. No I/O. */
 import { scaled } from '../base/time-scale.ts';
+import type { ClusterStatus } from '../protocol/cluster-status.ts';
 import type { Condition } from './events.ts';
 import { beganTogether, keyOf, toldIn } from './incidents.ts';
 import {
@@ -23,6 +24,10 @@ const LONGEST_HOLD_MS = scaled(15 * 60_000);
 const MILDER_MS = scaled(60_000);
 /** Whoever works on an incident needs to hear at once of a further error, but not of each warning that follows it. */
 const WIDER_MS = scaled(5 * 60_000);
+/** If the other members run, their message should come first, because they know whether writes work. */
+const ISOLATION_MS = scaled(14_000);
+/** How long after its first finding an incident waits for the checks. With the time until a round, that is under a minute. */
+const CAUSE_MS = scaled(35_000);
 
 export interface Change {
   readonly key: string;
@@ -112,7 +117,22 @@ function delayOf({ kind, topic, content, isTold }: Change, wallMs: number): numb
   if (kind === 'milder') return Math.max(hold, MILDER_MS);
   if (kind === 'wider') return WIDER_MS;
   // The checks have already waited before they show a finding.
-  return content.event === 'finding' ? 0 : SETTLE_MS;
+  return content.event === 'finding' ? 0 : ISOLATION_MS;
+}
+
+/**
+ * A symptom is confirmed sooner than its cause, which may take a login to every member to find. The first message about an
+ * incident therefore waits while the checks are confirming something. It does not wait if the writes have stopped.
+ */
+export function awaitsCause(
+  { topic, content, isTold }: Change,
+  { health }: ClusterStatus,
+  wallMs: number,
+): boolean {
+  if (isTold || topic?.last.state === 'open') return false;
+  if (!health?.confirming || ['wait', 'fail'].includes(health.verdict?.writes ?? '')) return false;
+  const ages = content.findings?.map(({ since }) => Math.abs(wallMs - Date.parse(since)));
+  return ages?.every((age) => age < CAUSE_MS) === true;
 }
 
 export class ChangeTimer {

@@ -4,7 +4,7 @@ import type { DiscardedCommits } from '../base/discarded-commits.ts';
 import { discardedText } from '../base/discarded-text.ts';
 import type { ClusterStatus } from '../protocol/cluster-status.ts';
 import { type FailoverRecord, totalMs } from '../protocol/failover-record.ts';
-import type { TrackedFinding } from '../protocol/health.ts';
+import type { TrackedFinding, Verdict } from '../protocol/health.ts';
 import { FAILOVER_RUNBOOK, ISOLATION_RUNBOOK } from '../protocol/runbooks.ts';
 import { type Incident, isMuted, keyOf, machinesOf, toldIn } from './incidents.ts';
 import type { Announcement } from './journal.ts';
@@ -17,6 +17,16 @@ const DESCRIBED_FINDINGS = 5;
 /** Something that lasts, and is announced when it begins and when it ends. */
 export interface Condition extends Announcement {
   readonly muted?: 'silence' | 'maintenance' | undefined;
+}
+
+export type Commits = Pick<Verdict, 'writes' | 'copies' | 'commits'>;
+
+/** Whether writes work comes right after the title, because a phone shows only the first lines. */
+export function withCommits<T extends Content>(
+  content: T,
+  { writes, copies, commits }: Commits,
+): T {
+  return { ...content, details: [commits, ...content.details], writes, copies };
 }
 
 /**

@@ -10,9 +10,6 @@ const toldFindingSchema = z.object({
   severity: z.enum(['error', 'warning']),
 });
 
-/** Null: unknown. */
-const writesSchema = z.object({ work: z.boolean().nullable(), copies: z.int().nullable() });
-
 export const messageSchema = z.looseObject({
   id: z.string().regex(/^[\w-]+$/),
   event: z.string(),
@@ -23,7 +20,9 @@ export const messageSchema = z.looseObject({
   title: z.string(),
   details: z.array(z.string()),
   runbook: z.string().optional(),
-  writes: writesSchema.optional(),
+  /** These two are from the sender's verdict. */
+  writes: z.string().optional(),
+  copies: z.int().nullable().optional(),
   /** The machines that its findings are about. */
   machines: z.array(z.string()).optional(),
   /** The finding that opened the incident. It is the same in all its messages. */
@@ -36,7 +35,6 @@ export const messageSchema = z.looseObject({
 });
 
 export type ToldFinding = z.infer<typeof toldFindingSchema>;
-export type Writes = z.infer<typeof writesSchema>;
 export type Message = z.infer<typeof messageSchema>;
 export type Content = Pick<
   Message,
@@ -47,6 +45,7 @@ export type Content = Pick<
   | 'details'
   | 'runbook'
   | 'writes'
+  | 'copies'
   | 'machines'
   | 'finding'
   | 'findings'

@@ -73,6 +73,8 @@ export const clusterHealth = () =>
     verdict: verdict().optional(),
     /** Present while the level is `unknown` only because checks are still to run. `first-checks`: since this daemon's start. */
     pending: z.enum(['first-checks', 'checks']).optional(),
+    /** Present while a finding waits for its confirmation, or the costly checks are due after a change. */
+    confirming: z.literal(true).optional(),
     checkedAt: z.string().nullable(),
     summary: healthSummary(),
     /** Errors first. */

@@ -49,6 +49,12 @@ it('collects once settled, after a change of the configuration, and otherwise ra
   expect(collections(1000, open('api.no-password')).all).toEqual([15, 915]);
 });
 
+it('tries the logins when a standby stops streaming', () => {
+  const faults = [{ id: 'failover.not-streaming', member: 'n2', text: '' }];
+  const status = statusWith({ status: { faults } });
+  expect(collections(200, (second) => (second < 100 ? {} : { status })).logins).toEqual([15, 105]);
+});
+
 it.each<Changes>([
   { status: { state: 'failover_in_progress' } },
   { status: { procedure: { running: true } } },

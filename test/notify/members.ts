@@ -10,6 +10,7 @@ import type { TrackedFinding } from '../../src/protocol/health.ts';
 import { ManualClock } from '../store/manual-clock.ts';
 
 export const NAMES = ['db1', 'db2', 'db3'];
+export const ALL_WELL = 'db1 accepts writes, and each commit is on 2 machines.';
 export const SET = { known: true, value: 'set' } as const;
 
 type Attempt = Partial<Outgoing> & { readonly receiver: string; readonly sender: string };
@@ -33,6 +34,8 @@ export class Members {
   /** Each is `FROM TO`. */
   brokenLinks: string[] = [];
   etcdReadAt = 'then';
+  verdict = { writes: 'work', copies: 2, commits: ALL_WELL };
+  confirming = false;
   peerRequests = 0;
   answer: (attempt: Attempt) => 'ok' | 'down' | 'refuse' | 'hang' = () => 'ok';
   readonly #hasReadEtcd = new Set<string>();
@@ -105,7 +108,7 @@ export class Members {
         ...this.#seenBy(name, one),
         notifications: this.running.get(one)?.receivers(),
       })),
-      health: { checkedAt: 'now', findings },
+      health: { checkedAt: 'now', findings, verdict: this.verdict, confirming: this.confirming },
     } as unknown as ClusterStatus;
   }
 
@@ -118,7 +121,7 @@ export class Members {
   #seenBy(name: string, member: string): object {
     if (!this.#reaches(name, member)) return { state: 'unknown', server: null, replication: null };
     const inRecovery = member !== this.primary;
-    const replication = inRecovery ? { upstream: this.primary, syncState: 'quorum' } : null;
+    const replication = inRecovery ? { upstream: this.primary } : null;
     return { state: 'running', server: { inRecovery }, replication };
   }
 

@@ -4,10 +4,9 @@ import type { Facts } from '../../src/health/facts.ts';
 import { MAX_PENDING } from '../../src/notify/journal.ts';
 import type { FailoverRecord } from '../../src/protocol/failover-record.ts';
 import type { TrackedFinding } from '../../src/protocol/health.ts';
-import { Members, NAMES, SET } from './members.ts';
+import { ALL_WELL, Members, NAMES, SET } from './members.ts';
 
 const ISOLATED = 'db3 reaches neither etcd nor any other member.';
-const ALL_WELL = 'Writes on db1 work. New commits have 3 copies, on db1, db2 and db3.';
 let site: Members;
 
 const finding = (subject: string, more: Partial<TrackedFinding> = {}): TrackedFinding => ({
@@ -207,7 +206,7 @@ it('says only that it is isolated, as the last survivor too', async () => {
   site.kill('db2');
   site.hasEtcd = false;
   await show(60, finding('no primary'));
-  expect(site.delivered).toMatchObject([{ title: ISOLATED, writes: { work: null, copies: null } }]);
+  expect(site.delivered).toMatchObject([{ title: ISOLATED, writes: 'unknown', copies: null }]);
 });
 
 it('serves the command while the webhook hangs, and makes the webhook a finding', async () => {
@@ -282,7 +281,8 @@ describe('one incident', () => {
     expect(site.told).toEqual(['open db2: down', 'cleared db2: down']);
     expect(site.delivered[0]).toMatchObject({
       details: expect.arrayContaining([ALL_WELL, 'Also: db3: voter']),
-      writes: { work: true, copies: 3 },
+      writes: 'work',
+      copies: 2,
       machines: ['db2', 'db3'],
       findings: [{ subject: 'down' }, { subject: 'voter' }],
     });
@@ -303,6 +303,21 @@ describe('one incident', () => {
     expect(site.delivered[2]?.details).toContain('Also: db2: late');
     await show(60);
     expect(site.delivered.filter(({ state }) => state === 'cleared')).toHaveLength(1);
+  });
+
+  it('waits for its cause while the checks confirm one, but not for long', async () => {
+    site.confirming = true;
+    const alone = now('one copy', ERROR);
+    await show(20, alone);
+    await show(31, alone, now('password', { severity: 'error' }));
+    expect(site.told).toEqual(['open db2: password']);
+  });
+
+  it('does not wait for its cause when writes fail', async () => {
+    site.confirming = true;
+    site.verdict.writes = 'fail';
+    await show(16, now('no primary', ERROR));
+    expect(site.told).toEqual(['open no primary']);
   });
 
   it('says when its error has ended and a warning stays', async () => {
@@ -331,7 +346,8 @@ describe('one incident', () => {
     expect(site.told).toEqual(['failover Failover from db1 to db3.', 'cleared db1: down']);
     expect(site.delivered[0]).toMatchObject({
       details: expect.arrayContaining(['Also: db1: down']),
-      writes: { work: true, copies: 2 },
+      writes: 'work',
+      copies: 2,
     });
   });
 

@@ -78,6 +78,7 @@ export class HealthService {
   #wake = new AbortController();
   #startedAt = 0;
   #hasHadVerdict = false;
+  #wantsCollection = false;
   #reloads = 0;
   #lastError = '';
 
@@ -236,6 +237,7 @@ export class HealthService {
       open: open.map(({ finding }) => finding),
       suspected: suspected.filter(({ finding }) => finding.costly),
     });
+    this.#wantsCollection = next !== null;
     if (next !== null && next !== 'soon' && Object.keys(this.#collecting).length === 0)
       this.#collect('schedule', next).catch((error: unknown) => this.#report(error));
     for (const listener of this.#listeners) listener(status);
@@ -301,7 +303,11 @@ export class HealthService {
     const [open = [], suspected = []] = [tracker?.open, tracker?.suspected].map((all) =>
       all?.map(({ finding }) => finding),
     );
-    const health = healthOf(evidence, status, open, suspected);
+    const confirming = suspected.length > 0 || this.#wantsCollection;
+    const health = {
+      ...healthOf(evidence, status, open, suspected),
+      ...(confirming && { confirming }),
+    };
     const site = machines?.facts.otherSite;
     return withHealth(
       { ...status, ...(site?.known && { otherSite: site.value }) },
