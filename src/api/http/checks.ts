@@ -102,18 +102,6 @@ export class HealthChecks {
     this.#answers = new Answers(options.status, checkWithTimeline);
   }
 
-  /** Returns null if the request is not a plain health check, or must be held. */
-  now(method: string, url: string, socket: Socket): SerializedAnswer | null {
-    const path = pathOf(method, url);
-    if (path === null || HOLD.test(url)) return null;
-    try {
-      return this.#unlessHeld(method, url, path, socket);
-    } catch {
-      // Fastify will meet the same error, and report it.
-      return null;
-    }
-  }
-
   /** Returns false if the request is not a plain health check. @throws the view's error, before anything is sent */
   answer(request: IncomingMessage, response: ServerResponse): boolean {
     const { method = '', url = '', socket } = request;

@@ -1,7 +1,7 @@
 /** The HTTP server of the REST API: Fastify around the route table. Views come from the latest snapshot (rule F6). */
 
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import type { AddressInfo, Server, Socket } from 'node:net';
 import fastify, {
   type FastifyInstance,
   type FastifyReply,
@@ -50,7 +50,6 @@ import { RequestQueue } from './request-queue.ts';
 import { Answers } from './serialize.ts';
 import { SESSION_HEADER, Sessions } from './sessions.ts';
 import { type ApiTls, renewSecure, secureOptions, watchHandshakes } from './tls.ts';
-import { Wire } from './wire.ts';
 
 export interface ApiOptions {
   readonly status: StatusSource;
@@ -177,6 +176,7 @@ function buildApi(options: ApiOptions): FastifyInstance {
           ...limits,
           https: { ...HTTP, ...secureOptions(tls) },
         }) as unknown as FastifyInstance);
+  answerHalfClosed(app.server);
   if (tls !== null) dropAbandoned(app.server);
   if (tls?.plainChecks) admitPlainChecks(app, REQUEST_MS);
   const { onChange } = options.operator ?? {};
@@ -211,7 +211,7 @@ function buildApi(options: ApiOptions): FastifyInstance {
   return app;
 }
 
-/** Lets plain health checks bypass Fastify, which accounts for half of a response's cost. */
+/** Lets plain health checks bypass the queue, and Fastify, which accounts for half of a response's cost. */
 function bypassForChecks(
   app: FastifyInstance,
   options: ChecksOptions,
@@ -220,35 +220,43 @@ function bypassForChecks(
 ): void {
   const { server } = app;
   const checks = new HealthChecks(options);
-  const wire = new Wire(server, {
-    answer: (method, url, socket) => checks.now(method, url, socket),
-    headers: options.headers,
-    requestMs: REQUEST_MS,
-    keepAliveMs: KEEP_ALIVE_MS,
-  });
   const others = server.listeners('request') as ((...its: RequestAndResponse) => void)[];
-  const serve = (...its: RequestAndResponse): void => {
+  const isAnswered = (...its: RequestAndResponse): boolean => {
     try {
-      if (checks.answer(...its)) return;
+      return checks.answer(...its);
     } catch {
       // Fastify will meet the same error, and report it.
+      return false;
     }
-    for (const other of others) other.apply(server, its);
   };
-  // Requests are queued before they are parsed: a parsed query takes many times its size, and refusals cost time too.
   const first = (...its: RequestAndResponse): void => {
     const [request, response] = its;
-    if (!isCutOff(...its)) queue.take(request.socket, () => serve(...its));
-    else if (response.headersSent)
-      audit.refused(request, { status: response.statusCode, body: '' });
+    if (isCutOff(...its)) {
+      if (response.headersSent) audit.refused(request, { status: response.statusCode, body: '' });
+      return;
+    }
+    // A standby's probe that waited behind other requests would count as a silent leader.
+    if (isAnswered(...its)) return;
+    // Requests are queued before they are parsed: a parsed query takes many times its size, and refusals cost time too.
+    queue.take(request.socket, () => {
+      for (const other of others) other.apply(server, its);
+    });
   };
   server.removeAllListeners('request').on('request', first);
   app.addHook('preClose', (done) => {
     server.removeListener('request', first);
     for (const other of others) server.on('request', other);
     checks.close();
-    wire.close();
     done();
+  });
+}
+
+/** Node.js would otherwise close a half-closed connection (`nc -N`) before a delayed response is sent. */
+function answerHalfClosed(server: Server): void {
+  Object.assign(server, { httpAllowHalfOpen: true });
+  // Set only after the TLS handshake, because a connection that ends before it would otherwise stay open.
+  server.on('secureConnection', (socket: Socket) => {
+    socket.allowHalfOpen = true;
   });
 }
 

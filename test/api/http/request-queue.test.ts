@@ -13,7 +13,7 @@ const from = (address: string): Socket =>
 test.each([
   ['for metrics', 'HEAD /metrics HTTP/1.1'],
   ['to be refused', 'PUT /nothing HTTP/1.1'],
-  ['for health, too long to be plain', `HEAD /primary?x=N HTTP/1.1\r\nx: ${'x'.repeat(2000)}`],
+  ['for health, too long to be plain', `HEAD /primary?x=N&y=${'y'.repeat(2000)} HTTP/1.1`],
 ])('other work has its turn between requests that have come together: %s', async (_what, head) => {
   const api = await serve(primary());
   const sockets = Array.from({ length: 30 }, () => connect(api.port, '127.0.0.1'));
@@ -36,6 +36,22 @@ test.each([
   await askAll(head);
   expect(served.filter((what) => what === 'request')).toHaveLength(sockets.length);
   expect(served.join()).not.toContain('request,request,request');
+});
+
+test("a standby's probe does not wait behind other requests from its address", async () => {
+  const api = await serve(primary());
+  const sockets = Array.from({ length: 30 }, () => connect(api.port, '127.0.0.1'));
+  opened.push(...sockets.map((socket) => ({ close: () => socket.destroy() })));
+  const answered: string[] = [];
+  const ask = async (socket: Socket, path: string): Promise<void> => {
+    socket.write(`OPTIONS ${path} HTTP/1.1\r\n\r\n`);
+    await once(socket, 'data');
+    answered.push(path);
+  };
+  await Promise.all(sockets.map((socket) => ask(socket, '/primary')));
+  const probe = '/health?standby=n2';
+  await Promise.all(sockets.map((socket, at) => ask(socket, at < 29 ? '/metrics' : probe)));
+  expect(answered.slice(sockets.length).indexOf(probe)).toBeLessThan(5);
 });
 
 test('the first is served at once, and then one of each address in turn', async () => {

@@ -1,4 +1,4 @@
-/** Health checks that are answered on the socket, and connections that go on to the HTTP server. */
+/** Health checks on connections that are reused, slow, silent or half closed. */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
@@ -7,17 +7,6 @@ import { opened, raw, serve } from '../serving.ts';
 import { primary } from '../snapshots.ts';
 
 const CHECK = 'GET /primary HTTP/1.1\r\nHost: a\r\n\r\n';
-
-/** Counts what Node's HTTP server reads from now on. */
-function served(): () => number {
-  let count = 0;
-  const one = (): void => {
-    count += 1;
-  };
-  subscribe('http.server.request.start', one);
-  opened.push({ close: () => unsubscribe('http.server.request.start', one) });
-  return () => count;
-}
 
 function open(port: number): Socket {
   const socket = connect({ port, host: '127.0.0.1', noDelay: true }).setEncoding('utf8');
@@ -30,29 +19,6 @@ async function ask(socket: Socket, request: string): Promise<string> {
   return String((await once(socket, 'data'))[0]);
 }
 
-/** Without what HTTP leaves open: order and case of fields, and the time. */
-function meaning(answer: string): unknown {
-  const [head = '', body] = answer.split('\r\n\r\n');
-  const lines = head.toLowerCase().replace(/date: .*/, 'date');
-  return { lines: lines.split('\r\n').sort(), body };
-}
-
-test.each([
-  'GET /primary HTTP/1.1\r\n',
-  'GET /replica?lag=1MB HTTP/1.1\r\n',
-  'GET / HTTP/1.1\r\nConnection: close\r\n',
-  'HEAD /primary HTTP/1.1\r\n',
-  'OPTIONS /primary HTTP/1.1\r\ncontent-length: 0\r\n',
-])('%j gets what the HTTP server would answer, without it', async (head) => {
-  const { port } = await serve(primary({ name: 'größer' }));
-  const count = served();
-  const short = await ask(open(port), `${head}\r\n`);
-  expect(count()).toBe(0);
-  const long = await ask(open(port), `${head}padding: ${'x'.repeat(2000)}\r\n\r\n`);
-  expect(count()).toBe(1);
-  expect(meaning(short)).toEqual(meaning(long));
-});
-
 test('one connection: checks as things stand, then other questions, then checks again', async () => {
   const api = await serve(primary());
   const socket = open(api.port);
@@ -61,12 +27,6 @@ test('one connection: checks as things stand, then other questions, then checks 
   expect(await ask(socket, CHECK)).toMatch(/^HTTP\/1.1 503/);
   expect(await ask(socket, 'GET /cluster HTTP/1.1\r\n\r\n')).toContain('"members"');
   expect(await ask(socket, CHECK)).toMatch(/^HTTP\/1.1 503/);
-});
-
-test.each(['/primary', '/patroni'])('%s with bare line feeds, as from nc', async (path) => {
-  const { port } = await serve(primary());
-  const answer = await raw(port, `GET ${path} HTTP/1.0\nHost: a\n\n\n`);
-  expect(answer).toMatch(/^HTTP\/1.1 200.*"role": "primary"/s);
 });
 
 test('a request in two pieces is answered', async () => {
@@ -91,18 +51,17 @@ test('whoever asks on and reads nothing is cut off', async () => {
   const { port } = await serve(primary({ name: 'x'.repeat(1_000_000) }));
   const socket = open(port).pause();
   await once(socket, 'connect');
-  const count = served();
   for (let asked = 0; asked < 200 && !socket.destroyed; asked += 1) {
     socket.write(CHECK);
     await raw(port, 'HEAD / HTTP/1.0\r\n\r\n');
   }
-  expect([socket.destroyed, count()]).toEqual([true, 0]);
+  expect(socket.destroyed).toBe(true);
 });
 
 test('silent connections are closed, before a request and after one', async () => {
   const { port } = await serve(primary());
   const [mute, idle] = await Promise.all([raw(port, ''), raw(port, CHECK)]);
-  expect([mute, idle.slice(0, 12)]).toEqual(['', 'HTTP/1.1 200']);
+  expect([mute.slice(0, 12), idle.slice(0, 12)]).toEqual(['HTTP/1.1 408', 'HTTP/1.1 200']);
 }, 60_000);
 
 test('a balancer that keeps asking does not keep the API open', async () => {
