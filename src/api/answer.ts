@@ -1,5 +1,4 @@
 /** The interface between the pure views and the HTTP server. */
-import type { ClusterStatus } from '../protocol/cluster-status.ts';
 import type { Snapshot } from '../status/status.ts';
 
 export interface Answer {
@@ -20,8 +19,4 @@ export interface Question {
 }
 
 /** A pure function of its arguments (rule F6). Never throws. */
-export type View = (
-  snapshot: Snapshot,
-  question: Question,
-  cluster?: ClusterStatus | null,
-) => Answer;
+export type View = (snapshot: Snapshot, question: Question) => Answer;

@@ -1,6 +1,7 @@
 /** The kinds of entry in the route table, and how a handler declares its input. */
 import type { z } from 'zod';
-import type { StatusSource } from '../status/status.ts';
+import type { ClusterStatus } from '../protocol/cluster-status.ts';
+import type { Snapshot, StatusSource } from '../status/status.ts';
 import type { View } from './answer.ts';
 import type { Caller } from './http/access.ts';
 import type { Login } from './http/login.ts';
@@ -64,8 +65,8 @@ export interface ViewRoute extends BaseRoute {
   readonly query?: LazySchema;
   /** GET queries PostgreSQL first. */
   readonly fresh?: true;
-  /** GET also passes the cluster status to the view, if a recent one is available. */
-  readonly withClusterStatus?: true;
+  /** GET is answered with these metrics instead of the view. They get the cluster status, if there is a recent one. */
+  readonly scrape?: (snapshot: Snapshot, cluster: ClusterStatus | null) => Promise<string>;
 }
 
 /** GET, HEAD and OPTIONS, answered by a handler that may wait. Its input is the query string. */

@@ -19,7 +19,7 @@ import { PROBLEMS, type ProblemName, problem } from './errors.ts';
 import { check, liveness, readiness } from './health.ts';
 import { INVENTORY_ROUTE } from './inventory.ts';
 import { KEY_ROUTES } from './keys.ts';
-import { metricsAnswer } from './metrics/metrics.ts';
+import { metricsText } from './metrics/metrics.ts';
 import { MONITORING_ROUTES } from './monitoring/routes.ts';
 import { NOTIFICATION_ROUTES } from './notifications.ts';
 import { openApiDocument } from './openapi/document.ts';
@@ -128,8 +128,8 @@ export const ROUTES: readonly Route[] = [
     path: '/metrics',
     subpaths: true,
     summary: 'Show the metrics',
-    withClusterStatus: true,
-    view: metricsAnswer,
+    view: () => ({ status: 200, body: null }),
+    scrape: metricsText,
     responses: { 200: 'Prometheus text format 0.0.4.' },
   },
   {

@@ -2,35 +2,16 @@
  * Counters and histograms for `GET /metrics`. Recording costs only a few additions, without timers or I/O
  * (rule F6).
  */
+import { Histogram, Registry } from 'prom-client';
 
-/** Bucket bounds in ms for operations that usually take a few ms. */
-const QUICK = [1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1000, 2500, 5000, 10_000];
-/** Bucket bounds in ms for the phases of a failover. */
-const SLOW = [25, 50, 100, 250, 500, 1000, 2500, 5000, 10_000, 30_000, 60_000, 300_000];
+/** Bucket bounds in seconds for operations that usually take a few ms. */
+const QUICK = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
+/** Bucket bounds in seconds for the phases of a failover. */
+const SLOW = [0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300];
 
-/** A histogram of durations. */
-export class Histogram {
-  /** The upper bound of each bucket, in ascending order. */
-  readonly boundsMs: readonly number[];
-  /** The count of each bucket, not cumulative. The last entry counts values above all bounds. */
-  readonly counts: number[];
-  sumMs = 0;
-  count = 0;
-
-  constructor(boundsMs: readonly number[] = QUICK) {
-    this.boundsMs = boundsMs;
-    this.counts = new Array<number>(boundsMs.length + 1).fill(0);
-  }
-
+interface Durations {
   /** @param ms is ignored if it is negative or not finite */
-  observe(ms: number): void {
-    if (!(ms >= 0 && ms < Number.POSITIVE_INFINITY)) return;
-    const found = this.boundsMs.findIndex((bound) => ms <= bound);
-    const at = found < 0 ? this.boundsMs.length : found;
-    this.counts[at] = (this.counts[at] ?? 0) + 1;
-    this.sumMs += ms;
-    this.count += 1;
-  }
+  observe(ms: number): void;
 }
 
 /**
@@ -69,23 +50,53 @@ export interface ArchiveBacklog {
   readonly failed: number;
 }
 
-const each = <K extends string, T>(keys: readonly K[], make: () => T): Record<K, T> =>
-  Object.fromEntries(keys.map((key) => [key, make()])) as Record<K, T>;
+const each = <K extends string, T>(keys: readonly K[], make: (key: K) => T): Record<K, T> =>
+  Object.fromEntries(keys.map((key) => [key, make(key)])) as Record<K, T>;
+
+/** The series of `histogram` with these labels. It is published from the start, with a count of zero. */
+function durations(histogram: Histogram, labels: Record<string, string> = {}): Durations {
+  histogram.zero(labels);
+  const series = histogram.labels(labels);
+  return {
+    observe: (ms) => {
+      if (ms >= 0 && Number.isFinite(ms)) series.observe(ms / 1000);
+    },
+  };
+}
 
 export class Measures {
   /** Counts tools and scripts, but not PostgreSQL or the guard. */
   readonly children: () => ChildProcesses;
   /** Returns null if the backlog is unknown. */
   readonly archive: () => ArchiveBacklog | null;
-  readonly ticks = new Histogram();
-  readonly decisions = new Histogram();
-  /** The time from sending a lease renewal to its confirmation. */
-  readonly renewals = new Histogram();
+  readonly histograms = new Registry();
+  readonly ticks = durations(this.#histogram('tenure_tick_seconds', 'Duration of an HA cycle.'));
+  readonly decisions = durations(
+    this.#histogram('tenure_decision_seconds', 'Duration of the decision step of an HA cycle.'),
+  );
+  readonly renewals = durations(
+    this.#histogram(
+      'tenure_lease_renewal_seconds',
+      'Time to renew the leader lease and confirm the renewal.',
+    ),
+  );
+  readonly lateness = durations(
+    this.#histogram('tenure_event_loop_delay_seconds', 'Delay of timers in the daemon.'),
+  );
+  readonly #phases = this.#histogram(
+    'tenure_failover_phase_seconds',
+    'Duration of the failover and switchover phases that ran on this node.',
+    ['phase'],
+    SLOW,
+  );
+  readonly phases = each(PHASES, (phase) => durations(this.#phases, { phase }));
+  readonly #requestTimes = this.#histogram(
+    'tenure_etcd_request_seconds',
+    'Duration of etcd requests, including retries on other endpoints.',
+    ['kind'],
+  );
+  readonly requestTimes = each(REQUEST_KINDS, (kind) => durations(this.#requestTimes, { kind }));
   renewalsMissed = 0;
-  /** By how much timers of this process were late. */
-  readonly lateness = new Histogram();
-  readonly phases = each(PHASES, () => new Histogram(SLOW));
-  readonly requestTimes = each(REQUEST_KINDS, () => new Histogram());
   readonly requests = each(REQUEST_KINDS, () => each(OUTCOMES, () => 0));
   /** The numbers of successful and failed jobs, by kind. */
   readonly jobs = new Map<string, { ok: number; failed: number }>();
@@ -97,6 +108,10 @@ export class Measures {
   ) {
     this.archive = archive;
     this.children = children;
+  }
+
+  #histogram(name: string, help: string, labelNames: string[] = [], buckets = QUICK): Histogram {
+    return new Histogram({ name, help, labelNames, buckets, registers: [this.histograms] });
   }
 
   request(kind: RequestKind, outcome: Outcome, ms: number): void {

@@ -22,8 +22,8 @@ const status = clusterStatus({
   },
 });
 
-it('reports ages and failures as metrics', () => {
-  const text = exposition(CLUSTER_METRICS, status, { scope: 's', name: 'n' }).replaceAll(
+it('reports ages and failures as metrics', async () => {
+  const text = (await exposition(CLUSTER_METRICS, status, { scope: 's', name: 'n' })).replaceAll(
     /scope="s",name="n",?/g,
     '',
   );
@@ -79,7 +79,7 @@ const damaged = withRecovery({
 const report = (of: typeof status) =>
   examine({ ...factsWith(), now: Date.parse(AT), status: known(of) });
 
-it('names the repository that is down, and keeps the series of the first', () => {
+it('names the repository that is down, and keeps the series of the first', async () => {
   const fault = { kind: 'unreadable', text: 'no answer' } as const;
   const [sound, down] = [{}, { windows: [], restorable: false, faults: [fault] }].map(
     (changes) => ({ ...(withRecovery(changes).backup as BackupStatus), verificationError: null }),
@@ -91,15 +91,15 @@ it('names the repository that is down, and keeps the series of the first', () =>
   expect(reportText(report(firstDown))).toMatch(/^Repository 2: Last backup/m);
   const facts = { ...factsWith(), now: Date.parse(AT), status: known(firstDown) };
   expect(summarize(facts, []).restore).toMatch(/^Repository 2: A restore could bring back/);
-  const text = exposition(CLUSTER_METRICS, firstDown, { scope: 's', name: 'n' });
+  const text = await exposition(CLUSTER_METRICS, firstDown, { scope: 's', name: 'n' });
   expect(text.match(/^tenure_backup\w*_restorable.*/gm)).toEqual([
     'tenure_backup_restorable{scope="s",name="n"} 0',
     'tenure_backup_second_restorable{scope="s",name="n"} 1',
   ]);
 });
 
-it('reports the restore window and a damaged file as metrics', () => {
-  const text = exposition(CLUSTER_METRICS, damaged, { scope: 's', name: 'n' });
+it('reports the restore window and a damaged file as metrics', async () => {
+  const text = await exposition(CLUSTER_METRICS, damaged, { scope: 's', name: 'n' });
   expect(
     text
       .replaceAll(/scope="s",name="n",?/g, '')
@@ -155,14 +155,14 @@ it('does not pass a restore window that is unknown or old', () => {
   );
 });
 
-it('reports backups that all belong to another history, although no file is at fault', () => {
+it('reports backups that all belong to another history, although no file is at fault', async () => {
   const { backup } = withRecovery({ restorable: false, windows: [] });
   const left = clusterStatus({ backup: { ...(backup as BackupStatus), noUsableBackup: true } });
   expect(reportText(report(left))).toContain('ERROR backup.none-usable');
   expect(summarize({ ...factsWith(), status: known(left) }, []).restore).toContain(
     'restore nothing',
   );
-  expect(exposition(CLUSTER_METRICS, left, { scope: 's', name: 'n' })).toMatch(
+  expect(await exposition(CLUSTER_METRICS, left, { scope: 's', name: 'n' })).toMatch(
     /^tenure_backup_restorable\S+ 0$/m,
   );
 });

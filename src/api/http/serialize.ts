@@ -6,7 +6,7 @@ import { AnswerCache } from './answer-cache.ts';
 
 const JSON_TEXT = 'application/json; charset=utf-8';
 /** Includes the version of Prometheus's text format, for `/metrics` (C-3.1, C-4). */
-const PLAIN_TEXT = 'text/plain; version=0.0.4; charset=utf-8';
+export const PLAIN_TEXT = 'text/plain; version=0.0.4; charset=utf-8';
 
 export interface SerializedAnswer {
   readonly status: number;

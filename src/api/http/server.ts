@@ -47,7 +47,7 @@ import type { LoginHold } from './login-hold.ts';
 import { admitPlainChecks } from './plain-checks.ts';
 import { maySeeNames, readRefusal } from './read-access.ts';
 import { RequestQueue } from './request-queue.ts';
-import { Answers } from './serialize.ts';
+import { Answers, PLAIN_TEXT } from './serialize.ts';
 import { SESSION_HEADER, Sessions } from './sessions.ts';
 import { type ApiTls, renewSecure, secureOptions, watchHandshakes } from './tls.ts';
 
@@ -315,8 +315,8 @@ function readHandler(
   options: ApiOptions,
   queue: RequestQueue,
 ): Handler {
-  if (route.kind === 'view' && route.withClusterStatus)
-    return answeringWithCluster(options, route.view, queue);
+  if (route.kind === 'view' && route.scrape)
+    return answeringScrapes(options, route.view, route.scrape, queue);
   if (route.kind === 'view')
     return route.fresh
       ? answeringFresh(options, route.view)
@@ -356,22 +356,23 @@ function writeRoute(
   };
 }
 
-function answeringWithCluster(
+function answeringScrapes(
   { status, operator, onError }: ApiOptions,
   view: View,
+  scrape: NonNullable<ViewRoute['scrape']>,
   queue: RequestQueue,
 ): Handler {
-  if (operator?.monitor === undefined) return answering(status, view);
-  const { clock, monitor } = operator;
-  const recentStatus = statusForScrapes(clock, () => monitor.clusterStatus(), onError);
+  const plain = answering(status, view);
+  const monitor = operator?.monitor;
+  const recentStatus =
+    monitor && statusForScrapes(operator.clock, () => monitor.clusterStatus(), onError);
   return async (request, reply) => {
-    const whole = request.method === 'GET' ? await recentStatus() : null;
-    const cluster = whole && (maySeeNames(operator, request.raw) ? whole : withoutSubjects(whole));
+    if (request.method !== 'GET') return plain(request, reply);
+    const whole = (await recentStatus?.()) ?? null;
+    const showsNames = operator !== undefined && maySeeNames(operator, request.raw);
+    const cluster = whole && (showsNames ? whole : withoutSubjects(whole));
     await queue.turn(request.raw.socket);
-    return answering(status, (snapshot, question) => view(snapshot, question, cluster))(
-      request,
-      reply,
-    );
+    return reply.type(PLAIN_TEXT).send(await scrape(status.snapshot(), cluster));
   };
 }
 

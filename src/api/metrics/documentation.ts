@@ -1,7 +1,7 @@
 /** Generates docs/reference/metrics.md from the tables behind `GET /metrics`. */
 
+import { Measures } from '../../base/measures.ts';
 import { CLUSTER_METRICS, SERVER_METRICS } from './cluster-metrics.ts';
-import type { Metric } from './exposition.ts';
 import { PATRONI_METRICS } from './metrics.ts';
 import { OWN_METRICS } from './tenure-metrics.ts';
 
@@ -66,11 +66,8 @@ These add to the [supplied alert rules](../guide/monitoring.md#alerts). The thre
 Use the watchdog alert only with \`watchdog.mode: required\`. With \`automatic\` it fires on machines that have no watchdog.
 `;
 
-function table(metrics: readonly Metric<never>[]): string {
-  const rows = metrics.map(
-    ({ name, type, help, comment }) =>
-      `| \`${name}\` | ${type} | ${help}${comment === undefined ? '' : ` ${comment}.`} |`,
-  );
+function table(metrics: readonly { name: string; type: unknown; help: string }[]): string {
+  const rows = metrics.map(({ name, type, help }) => `| \`${name}\` | ${type} | ${help} |`);
   return ['| Name | Type | Meaning |', '|---|---|---|', ...rows, ''].join('\n');
 }
 
@@ -80,7 +77,7 @@ export function metricsMarkdown(): string {
     '## Patroni-compatible metrics\n',
     table(PATRONI_METRICS),
     '## Tenure metrics\n',
-    table(OWN_METRICS),
+    table([...OWN_METRICS, ...new Measures().histograms.getMetricsAsArray()]),
     CLUSTER,
     table(CLUSTER_METRICS),
     SERVER,

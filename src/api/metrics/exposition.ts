@@ -1,61 +1,41 @@
-/**
- * Prometheus's text format, version 0.0.4. prom-client cannot write a value such as `040104` or Patroni's extra
- * comment, takes 16 MB, and blocks the event loop for 0.2 s while it loads (docs/contributing/decisions.md).
- */
-import type { Histogram } from '../../base/measures.ts';
+/** Metrics that are read from a status at each scrape. prom-client writes their text. */
+import { Counter, Gauge, Registry } from 'prom-client';
 
 export type Labels = Readonly<Record<string, string>>;
 
 export interface Sample {
-  /** `_bucket` and the like; default: none. */
-  readonly suffix?: string;
   readonly labels?: Labels;
-  /** A string is written unchanged. */
-  readonly value: number | string;
+  readonly value: number;
 }
 
 export interface Metric<From> {
   readonly name: string;
-  readonly type: 'gauge' | 'counter' | 'histogram';
+  readonly type: 'gauge' | 'counter';
   readonly help: string;
-  /** An extra comment line below the help. */
-  readonly comment?: string;
   /** An unknown value has no samples, and its metric is omitted (rule S4). */
   readonly samples: (from: From) => readonly Sample[];
 }
 
-/** @param labels the first labels of every sample */
+/** @param common the first labels of every sample */
 export function exposition<From>(
   metrics: readonly Metric<From>[],
   from: From,
-  labels: Labels,
-): string {
-  return metrics.map((metric) => metricText(metric, metric.samples(from), labels)).join('');
-}
-
-function metricText<From>(
-  { name, type, help, comment }: Metric<From>,
-  samples: readonly Sample[],
   common: Labels,
-): string {
-  if (samples.length === 0) return '';
-  const lines = [
-    `# HELP ${name} ${escaped(help)}`,
-    ...(comment === undefined ? [] : [`# ${comment}`]),
-    `# TYPE ${name} ${type}`,
-    ...samples.map(({ suffix = '', labels = {}, value }) => {
-      const all = Object.entries({ ...common, ...labels });
-      const shown = all.map(
-        ([label, text]) => `${label}="${escaped(text).replaceAll('"', '\\"')}"`,
-      );
-      return `${name}${suffix}{${shown.join(',')}} ${value}`;
-    }),
-  ];
-  return `${lines.join('\n')}\n`;
-}
-
-function escaped(text: string): string {
-  return text.replaceAll('\\', '\\\\').replaceAll('\n', '\\n');
+): Promise<string> {
+  const registry = new Registry();
+  for (const { name, type, help, samples } of metrics) {
+    const found = samples(from).map(
+      ({ labels, value }) => [{ ...common, ...labels }, value] as const,
+    );
+    if (found.length === 0) continue;
+    const labelNames = [...new Set(found.flatMap(([labels]) => Object.keys(labels)))];
+    const options = { name, help, labelNames, registers: [registry] };
+    const metric = type === 'gauge' ? new Gauge(options) : new Counter(options);
+    for (const [labels, value] of found)
+      if (metric instanceof Gauge) metric.set(labels, value);
+      else metric.inc(labels, value);
+  }
+  return registry.metrics();
 }
 
 export function flag(set: boolean): readonly Sample[] {
@@ -64,19 +44,4 @@ export function flag(set: boolean): readonly Sample[] {
 
 export function number(value: number | null): readonly Sample[] {
   return value === null ? [] : [{ value }];
-}
-
-/** The samples of a histogram, converted to seconds. */
-export function times(histogram: Histogram, labels: Labels = {}): readonly Sample[] {
-  let below = 0;
-  const buckets = histogram.boundsMs.map((bound, at) => {
-    below += histogram.counts[at] ?? 0;
-    return { suffix: '_bucket', labels: { ...labels, le: String(bound / 1000) }, value: below };
-  });
-  return [
-    ...buckets,
-    { suffix: '_bucket', labels: { ...labels, le: '+Inf' }, value: histogram.count },
-    { suffix: '_sum', labels, value: Number((histogram.sumMs / 1000).toFixed(6)) },
-    { suffix: '_count', labels, value: histogram.count },
-  ];
 }

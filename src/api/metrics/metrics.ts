@@ -10,7 +10,6 @@ import { parseInstant } from '../../core/model/schedule.ts';
 import { syncRole } from '../../protocol/cluster-body.ts';
 import type { ClusterStatus } from '../../protocol/cluster-status.ts';
 import type { Snapshot } from '../../status/status.ts';
-import type { View } from '../answer.ts';
 import { cachedView } from '../facts.ts';
 import { CLUSTER_METRICS, SERVER_METRICS } from './cluster-metrics.ts';
 import { exposition, flag, type Metric, type Sample } from './exposition.ts';
@@ -91,7 +90,7 @@ export const PATRONI_METRICS: readonly Metric<Snapshot>[] = [
     name: 'patroni_version',
     type: 'gauge',
     help: 'Version of Patroni whose protocol is spoken, two digits for each part.',
-    samples: () => [{ value: versionNumber }],
+    samples: () => [{ value: Number(versionNumber) }],
   },
   {
     name: 'patroni_postgres_running',
@@ -224,8 +223,7 @@ export const PATRONI_METRICS: readonly Metric<Snapshot>[] = [
   {
     name: 'patroni_postgres_state',
     type: 'gauge',
-    help: 'State of PostgreSQL as a number; -1: not known.',
-    comment: `Values: ${STATES.map(([name], at) => `${at}=${name}`).join(', ')}`,
+    help: `State of PostgreSQL as a number; -1: not known. Values: ${STATES.map(([name], at) => `${at}=${name}`).join(', ')}.`,
     samples: (s) => [{ value: stateNumber(s) }],
   },
   // Newer than the protocol version that we publish (C-4, [M]).
@@ -249,14 +247,16 @@ export const PATRONI_METRICS: readonly Metric<Snapshot>[] = [
   },
 ];
 
-export function metricsText(snapshot: Snapshot, status: ClusterStatus | null = null): string {
-  const { scope, name } = snapshot;
-  const local = exposition([...PATRONI_METRICS, ...OWN_METRICS], snapshot, { scope, name });
-  if (status === null) return local;
-  return local + exposition([...CLUSTER_METRICS, ...SERVER_METRICS], status, { scope, name });
+export async function metricsText(
+  snapshot: Snapshot,
+  status: ClusterStatus | null = null,
+): Promise<string> {
+  const { scope, name, measures } = snapshot;
+  measures.histograms.setDefaultLabels({ scope, name });
+  const parts = await Promise.all([
+    exposition([...PATRONI_METRICS, ...OWN_METRICS], snapshot, { scope, name }),
+    measures.histograms.metrics(),
+    status && exposition([...CLUSTER_METRICS, ...SERVER_METRICS], status, { scope, name }),
+  ]);
+  return parts.join('');
 }
-
-export const metricsAnswer: View = (snapshot, _question, cluster) => ({
-  status: 200,
-  body: () => metricsText(snapshot, cluster),
-});

@@ -1,8 +1,11 @@
-/** The `tenure_*` metrics, and three process metrics with their conventional names. */
-import { OUTCOMES, PHASES, REQUEST_KINDS } from '../../base/measures.ts';
+/**
+ * The `tenure_*` metrics, and three process metrics with their conventional names. The histograms are in
+ * base/measures.ts.
+ */
+import { OUTCOMES, REQUEST_KINDS } from '../../base/measures.ts';
 import { TENURE_VERSION } from '../../base/version.ts';
 import type { Snapshot } from '../../status/status.ts';
-import { type Metric, number, type Sample, times } from './exposition.ts';
+import { type Metric, number, type Sample } from './exposition.ts';
 
 const GUARD_STATES = ['off', 'missing', 'disarmed', 'armed', 'fired'] as const;
 const WATCHDOG_STATES = ['off', 'idle', 'active', 'failed'] as const;
@@ -22,22 +25,10 @@ export const OWN_METRICS: readonly Metric<Snapshot>[] = [
       number(leaderDeadline === null ? null : Math.max(0, leaderDeadline - now) / 1000),
   },
   {
-    name: 'tenure_lease_renewal_seconds',
-    type: 'histogram',
-    help: 'Time to renew the leader lease and confirm the renewal.',
-    samples: ({ measures }) => times(measures.renewals),
-  },
-  {
     name: 'tenure_lease_renewals_missed_total',
     type: 'counter',
     help: 'Leader lease renewals that failed or could not be confirmed.',
     samples: ({ measures }) => number(measures.renewalsMissed),
-  },
-  {
-    name: 'tenure_tick_seconds',
-    type: 'histogram',
-    help: 'Duration of an HA cycle.',
-    samples: ({ measures }) => times(measures.ticks),
   },
   {
     name: 'tenure_tick_overdue_seconds',
@@ -46,23 +37,11 @@ export const OWN_METRICS: readonly Metric<Snapshot>[] = [
     samples: ({ nextTickDue, now }) => number(Math.max(0, now - nextTickDue) / 1000),
   },
   {
-    name: 'tenure_decision_seconds',
-    type: 'histogram',
-    help: 'Duration of the decision step of an HA cycle.',
-    samples: ({ measures }) => times(measures.decisions),
-  },
-  {
     name: 'tenure_rule',
     type: 'gauge',
     help: 'Always 1; the label is the rule behind the latest decision.',
     samples: ({ decision }) =>
       decision === null ? [] : [{ labels: { rule: decision.rule }, value: 1 }],
-  },
-  {
-    name: 'tenure_failover_phase_seconds',
-    type: 'histogram',
-    help: 'Duration of the failover and switchover phases that ran on this node.',
-    samples: ({ measures }) => PHASES.flatMap((phase) => times(measures.phases[phase], { phase })),
   },
   {
     name: 'tenure_jobs_total',
@@ -120,19 +99,6 @@ export const OWN_METRICS: readonly Metric<Snapshot>[] = [
           value: measures.requests[kind][outcome],
         })),
       ),
-  },
-  {
-    name: 'tenure_etcd_request_seconds',
-    type: 'histogram',
-    help: 'Duration of etcd requests, including retries on other endpoints.',
-    samples: ({ measures }) =>
-      REQUEST_KINDS.flatMap((kind) => times(measures.requestTimes[kind], { kind })),
-  },
-  {
-    name: 'tenure_event_loop_delay_seconds',
-    type: 'histogram',
-    help: 'Delay of timers in the daemon.',
-    samples: ({ measures }) => times(measures.lateness),
   },
   {
     name: 'tenure_child_processes',

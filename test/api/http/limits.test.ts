@@ -170,7 +170,7 @@ describe('connections', () => {
     return { api, server };
   }
 
-  test.each(['OPTIONS / HTTP/1.1\r\n\r\n', 'GET /metrics HTTP/1.1\r\n\r\n'])(
+  test.each(['OPTIONS / HTTP/1.1\r\n\r\n', 'GET /cluster HTTP/1.1\r\n\r\n'])(
     'that do not wait for an answer before the next question are closed: %j',
     async (request) => {
       const { api, server } = await open();
