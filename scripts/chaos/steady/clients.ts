@@ -10,7 +10,11 @@ import type { RouteFailure } from './verdict.ts';
 const WRITE_EVERY_MS = 300;
 const LOGIN_EVERY_MS = 5000;
 
+/** Each group of clients numbers its rows from the start, and so needs a name of its own. */
+let groups = 0;
+
 export class Clients {
+  readonly #group = ++groups;
   readonly acknowledged: Acknowledgement[] = [];
   readonly failures: RouteFailure[] = [];
   logins = 0;
@@ -40,7 +44,13 @@ export class Clients {
         throw error;
       });
     const writer = writeRows(
-      { name: route, open, pooled: true, everyMs: WRITE_EVERY_MS, retryMs: WRITE_EVERY_MS },
+      {
+        name: `${route} ${this.#group}`,
+        open,
+        pooled: true,
+        everyMs: WRITE_EVERY_MS,
+        retryMs: WRITE_EVERY_MS,
+      },
       (server) => this.#machines.find(({ address }) => server.startsWith(address))?.name ?? server,
       (write) => this.acknowledged.push(write),
       (error) => fail('a statement failed', error),

@@ -1,12 +1,13 @@
 /**
  * npm run real-network and npm run bulk-load: the tutorial's cluster under conditions that are hard, but are no fault.
- * Exit code 1 if the primary changes, /sync is emptied, a machine turns a client away, or a row is lost.
+ * Exit code 1 if the primary changes, /sync is emptied, a machine turns a client away, a row is lost, or a message is sent.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { messageOf } from '../../../src/base/errors.ts';
 import { NetworkedSite } from '../../../test/machines/networked-site.ts';
-import { PORTS, type TestMachine } from '../../../test/machines/site.ts';
+import { PORTS, succeeded, type TestMachine } from '../../../test/machines/site.ts';
+import type { Delay } from '../../../test/support/lab/delay.ts';
 import { type Lab, pause, waitFor } from '../../../test/support/lab/index.ts';
 import { runScript } from '../../../test/support/lab/script.ts';
 import { summary } from '../../bench/statistics.ts';
@@ -19,10 +20,13 @@ import { loadBulk } from './bulk-load.ts';
 import { Clients } from './clients.ts';
 import { watchKey } from './keys.ts';
 import { STEADY_RUNS } from './options.ts';
+import { collectMessages } from './pager.ts';
 import { measureRoundTrips } from './round-trips.ts';
 import { violationsOf } from './verdict.ts';
 
 const WAIT_MS = 90_000;
+/** An incident sends its first message within a minute. */
+const AFTER_RESTART_MS = 90_000;
 const NAMES = Object.keys(STEADY_RUNS) as (keyof typeof STEADY_RUNS)[];
 
 const [given = '', ...args] = process.argv.slice(2);
@@ -30,7 +34,7 @@ const name = readOrExit(
   () => oneOf('NAME', NAMES, '').read(given),
   'usage: main.ts NAME [OPTIONS]',
 );
-const { title, minutes, logs, delay, bulkMegabytes } = STEADY_RUNS[name](args);
+const { title, minutes, logs, delays, restarts, bulkMegabytes } = STEADY_RUNS[name](args);
 
 async function start(lab: Lab): Promise<NetworkedSite> {
   const site = await NetworkedSite.create(lab);
@@ -41,13 +45,30 @@ async function start(lab: Lab): Promise<NetworkedSite> {
       await waitFor(`port ${port} of ${machine.name}`, WAIT_MS, () =>
         machine.values(`TABLE ${TABLE}`, port),
       );
-  if (delay) await site.network.delay(lab, delay);
   return site;
 }
 
 /** @returns the violations */
-async function observe(site: NetworkedSite): Promise<string[]> {
+async function play(site: NetworkedSite): Promise<string[]> {
+  const messages = await collectMessages(site);
+  const began = new Date().toISOString();
+  const violations: string[] = [];
+  for (const delay of delays ?? [undefined]) violations.push(...(await observe(site, delay)));
+  if (restarts)
+    await restartUnderLoad(site).catch((error: unknown) => {
+      violations.push(`the rolling restart failed: ${messageOf(error)}`);
+    });
+  // The version of Debian 12's etcd is a true finding in the lab.
+  const sent = messages().filter(
+    ({ at, findings }) =>
+      at >= began && findings?.every(({ id }) => id === 'etcd.version') !== true,
+  );
+  return [...violations, ...sent.map(({ at, title }) => `a message at ${at}: ${title}`)];
+}
+
+async function observe(site: NetworkedSite, delay: Delay | undefined): Promise<string[]> {
   const { lab, machines } = site;
+  if (delay) await site.network.delay(lab, delay);
   const [db1, db2] = machines;
   const [leader, sync] = await Promise.all([watchKey(site, 'leader'), watchKey(site, 'sync')]);
   const roundTrips = delay ? await measureRoundTrips(lab, db1, db2) : undefined;
@@ -87,6 +108,18 @@ async function observe(site: NetworkedSite): Promise<string[]> {
   return [...violations, ...errors];
 }
 
+async function restartUnderLoad({ lab, machines }: NetworkedSite): Promise<void> {
+  const clients = new Clients(machines);
+  lab.onClose(() => clients.stop());
+  console.log(`rolling restart at ${new Date().toISOString()}`);
+  succeeded(await machines[0].ctl('restart', '--rolling', '--force'));
+  await pause(AFTER_RESTART_MS);
+  await clients.stop();
+  console.log(commitTimes(clients));
+  const lost = await countLost(machines, clients);
+  if (lost > 0) throw new Error(`${lost} acknowledged rows are lost`);
+}
+
 /** @returns a function that gives what each machine's tenure-machine has logged since now */
 function followLogs(machines: readonly TestMachine[]): () => Map<string, string> {
   const read = ({ layout }: TestMachine) =>
@@ -115,8 +148,10 @@ await runScript(async (lab, stopped) => {
   console.log(`${title}: starting the cluster …`);
   const violations = await start(lab)
     .then((site) => {
-      console.log(`up after ${process.uptime().toFixed(0)} s; it now runs for ${minutes} min`);
-      return observe(site);
+      console.log(
+        `up after ${process.uptime().toFixed(0)} s; it now runs for ${minutes * (delays?.length ?? 1)} min`,
+      );
+      return play(site);
     })
     .catch((error: unknown) => [messageOf(error)]);
   if (stopped.aborted) return 1;

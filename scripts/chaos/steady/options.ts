@@ -1,13 +1,16 @@
 /** The command line of `npm run real-network` and `npm run bulk-load`. */
 import type { Delay } from '../../../test/support/lab/delay.ts';
-import { number, parseOptions, wholeNumber } from '../../lib/options.ts';
+import { flag, number, parseOptions, wholeNumber } from '../../lib/options.ts';
 import { DRIVER_OPTIONS } from '../preset.ts';
 
 export interface SteadyRun {
   readonly title: string;
   readonly minutes: number;
   readonly logs?: string | undefined;
-  readonly delay?: Delay;
+  /** Each lasts for `minutes`. */
+  readonly delays?: readonly Delay[];
+  /** A rolling restart follows. */
+  readonly restarts?: boolean;
   /** The size of the table that is loaded. */
   readonly bulkMegabytes?: number;
 }
@@ -16,14 +19,23 @@ const COMMON = { minutes: number('duration (default 5)'), logs: DRIVER_OPTIONS.l
 
 function realNetwork(args: readonly string[]): SteadyRun {
   const options = parseOptions('npm run real-network --', args, {
-    'round-trip': number('the mean round trip between two machines, in milliseconds (default 20)'),
+    'round-trip': {
+      value: 'N,…',
+      help: 'the mean round trip between two machines, in milliseconds (default 20); each lasts for --minutes',
+      read: (found: string) => found.split(',').map(number('').read),
+    },
     loss: number('the percentage of packets that are lost on their way to a machine (default 1)'),
+    'rolling-restart': flag('then restart all members, which must send no message either'),
     ...COMMON,
   });
-  const { 'round-trip': roundTrip = 20, loss = 1, minutes = 5, logs } = options;
-  const ms = roundTrip / 2;
-  const delay = { ms, jitterMs: Math.max(1, ms / 4), lossPercent: loss };
-  return { title: `round trips of ${roundTrip} ms and ${loss} % loss`, minutes, logs, delay };
+  const { 'round-trip': roundTrips = [20], loss = 1, minutes = 5, logs } = options;
+  const delays = roundTrips.map((ms) => ({
+    ms: ms / 2,
+    jitterMs: Math.max(1, ms / 8),
+    lossPercent: loss,
+  }));
+  const title = `round trips of ${roundTrips.join(' and ')} ms and ${loss} % loss`;
+  return { title, minutes, logs, delays, restarts: options['rolling-restart'] === true };
 }
 
 function bulkLoad(args: readonly string[]): SteadyRun {

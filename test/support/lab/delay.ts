@@ -1,6 +1,8 @@
 /** A link with a delay, made with Debian's vde_switch and wirefilter, because not every kernel has netem. */
 import { accessSync, constants, existsSync } from 'node:fs';
+import { connect } from 'node:net';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { findProgram } from '../../../src/machines/system/programs.ts';
 import type { Lab } from './lab.ts';
 import { run } from './run.ts';
@@ -27,12 +29,14 @@ export interface Delay {
   readonly lossPercent: number;
 }
 
-/** Creates two tap devices, and passes their packets to each other. Those from `network` to `machine` are delayed. */
+/**
+ * Creates two tap devices, and passes their packets to each other.
+ * @returns a function that sets the delay of the packets from `network` to `machine`
+ */
 export async function startWire(
   lab: Lab,
   { machine, network }: { readonly machine: string; readonly network: string },
-  { ms, jitterMs, lossPercent }: Delay,
-): Promise<void> {
+): Promise<(delay: Delay) => Promise<void>> {
   if (!canDelay()) throw new Error(`a link with a delay needs ${DELAYS_NEED}`);
   for (const tap of [machine, network]) await run(['ip', 'tuntap', 'add', tap, 'mode', 'tap']);
   const cwd = lab.path('wires', machine);
@@ -49,7 +53,16 @@ export async function startWire(
     });
   };
   await start(['vde_switch', '--hub', '--tap', machine, '--sock', socket], machine);
-  // wirefilter rounds each delay down to whole milliseconds. RL is the direction from its second plug to its first.
-  const faults = ['-d', `RL${ms + 0.5}+${jitterMs}`, '-l', `RL${lossPercent}`];
-  await start(['wirefilter', '-v', `${socket}:tap://${network}`, ...faults], network);
+  const control = join(cwd, 'control');
+  await start(['wirefilter', '-v', `${socket}:tap://${network}`, '-M', control], network);
+  const send = async (command: string): Promise<void> => {
+    await waitFor(`wirefilter to accept ${command}`, START_MS, async () =>
+      (await text(connect(control).end(`${command}\n`))).includes('Success'),
+    );
+  };
+  return async ({ ms, jitterMs, lossPercent }) => {
+    // wirefilter rounds each delay down to whole milliseconds. RL is the direction from its second plug to its first.
+    await send(`delay RL${ms + 0.5}+${jitterMs}`);
+    await send(`loss RL${lossPercent}`);
+  };
 }

@@ -45,6 +45,7 @@ interface Host extends Filtered {
 let networksCreated = 0;
 
 export class Network {
+  readonly #wires: ((delay: Delay) => Promise<void>)[] = [];
   readonly #bridge: string;
   /** The script's own address: its writers and HAProxy are here. */
   readonly #clients: Filtered;
@@ -189,9 +190,9 @@ export class Network {
 
   /** From now on, every packet to a machine has this delay. A round trip between two machines has it twice. */
   async delay(lab: Lab, delay: Delay): Promise<void> {
-    for (const { namespace: port } of this.#hosts) {
+    for (const { namespace: port } of this.#hosts.slice(this.#wires.length)) {
       const [machine, network, ownBridge] = [`${port}a`, `${port}b`, `${port}c`];
-      await startWire(lab, { machine, network }, delay);
+      this.#wires.push(await startWire(lab, { machine, network }));
       await ip([
         `link add ${ownBridge} up type bridge`,
         `link set ${machine} master ${ownBridge}`,
@@ -199,6 +200,7 @@ export class Network {
         `link set ${port} master ${ownBridge}`,
       ]);
     }
+    for (const setDelay of this.#wires) await setDelay(delay);
   }
 
   /** Ends every cut, loss, flapping and rate limit. An unplugged member stays unplugged. */
