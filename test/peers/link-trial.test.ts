@@ -4,6 +4,7 @@ import { type AddressInfo, createServer, type Server, type Socket } from 'node:n
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { faultOfLeader, SOUND_LINK } from '../../src/core/takeover/links.ts';
 import { tryLink } from '../../src/peers/link-trial.ts';
+import { NO_NAMES } from '../../src/store/etcd/endpoint.ts';
 
 async function faultOf(server: Server) {
   const sockets: Socket[] = [];
@@ -15,7 +16,7 @@ async function faultOf(server: Server) {
   });
   const { port } = server.address() as AddressInfo;
   const target = { apiUrl: `http://127.0.0.1:${port}/patroni`, host: '127.0.0.1', port };
-  return faultOfLeader(await tryLink(target, { insecure: false }), [SOUND_LINK]);
+  return faultOfLeader(await tryLink(target, { insecure: false, names: NO_NAMES }), [SOUND_LINK]);
 }
 
 describe('a trial whose transfer brings nothing', () => {

@@ -1,5 +1,6 @@
 /** Collects the notifications of a cluster. A command receives them, because each machine has its own loopback. */
 import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import type { NetworkedSite } from '../../../test/machines/networked-site.ts';
 import { succeeded } from '../../../test/machines/site.ts';
 
@@ -12,7 +13,8 @@ export interface Page {
 /** @returns a function that gives all messages so far. A test message has shown that they arrive. */
 export async function collectMessages({ lab, machines }: NetworkedSite): Promise<() => Page[]> {
   const [db1] = machines;
-  const [received, secret] = [lab.path('messages.jsonl'), lab.path('notify-command')];
+  const folder = lab.path('pager');
+  const [received, secret] = [join(folder, 'messages.jsonl'), join(folder, 'notify-command')];
   writeFileSync(received, '');
   writeFileSync(secret, `/bin/sh -c 'printenv NOTIFY_JSON >> ${received}'`);
   succeeded(await db1.run('secret', 'set', 'notify-command', '--file', secret));
