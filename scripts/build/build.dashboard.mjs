@@ -29,5 +29,7 @@ export default {
   tsconfig: false,
   transform: { target: 'es2023', jsx: { runtime: 'automatic', importSource: 'preact' } },
   plugins: [assets, notices],
+  // Rendering the manual is most of this build, which is no reason for a warning.
+  checks: { bundlerTimings: false },
   output: { dir: `${process.env.BUILD_FOLDER}/dashboard`, format: 'esm', minify: true },
 };
