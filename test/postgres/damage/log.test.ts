@@ -91,6 +91,30 @@ it('relays every byte, also after the process that started it has gone, and keep
   expect(readFileSync(hintFile(places), 'utf8')).toBe(`${hint}\n`);
 });
 
+it.each([
+  ['the journal', 'export JOURNAL_STREAM=$(stat -L -c %d:%i /dev/stderr)', true],
+  ['another stream', 'export JOURNAL_STREAM=8:1', false],
+])('limits a flood only in the journal, and keeps its hints: %s', (_name, variable, isLimited) => {
+  const places = folders();
+  const hint = 'ERROR:  invalid page in block 3 of relation base/5/16384';
+  const module = new URL('../../../src/postgres/damage/log-relay.ts', import.meta.url);
+  const server = `{ seq 200000; echo '${hint}'; } >&2`;
+  const daemon = `import { spawn } from 'node:child_process';
+    import { startLogRelay } from '${module}';
+    const relay = startLogRelay(${JSON.stringify(places)});
+    spawn('sh', ['-c', ${JSON.stringify(server)}], { stdio: ['ignore', 'ignore', relay] }).unref();
+    relay.destroy();`;
+  const script = `{ ${variable}; "$@"; } 2>&1 | cat`;
+  const node = [process.execPath, '--input-type=module', '-e', daemon];
+  const { stdout } = spawnSync('sh', ['-c', script, 'sh', ...node], {
+    encoding: 'utf8',
+    maxBuffer: 2 ** 22,
+  });
+  expect(stdout.includes('further ones are dropped')).toBe(isLimited);
+  expect(stdout.split('\n').length < 60_000).toBe(isLimited);
+  expect(readFileSync(hintFile(places), 'utf8')).toBe(`${hint}\n`);
+});
+
 it("reads the collector's file once, and keeps a relayed hint until it has been checked", async () => {
   const places = folders();
   const reader = new LogReader(places);
