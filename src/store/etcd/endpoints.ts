@@ -194,8 +194,11 @@ export class Endpoints {
     ).finally(() => {
       call.over = true;
     });
-    if (answer === null) throw this.#unavailable(what, failures, false);
-    return answer;
+    if (answer !== null) return answer;
+    // The reasons name the limit of one attempt, from which a command would seem to have given up at once.
+    const tried =
+      this.#connectMs > 0 ? ` (tried for ${Math.round(options.timeoutMs / 1000)} s)` : '';
+    throw this.#unavailable(what + tried, failures, false);
   }
 
   /** Tries each endpoint once. Null: none responded, and `failures` has the reasons. */

@@ -387,6 +387,18 @@ describe('a short-lived client', () => {
     expect((await call('read', [header(7)], { timeoutMs: 5000 })).outcome).toEqual(header(7));
   });
 
+  it('waits for a read that takes longer than one attempt', { timeout: 15_000 }, async () => {
+    connect(1, 0);
+    const late = () => new RealClock().wait(1400).then(() => header(7));
+    expect(await endpoints.call('test', 'read', { timeoutMs: 10_000 }, late)).toEqual(header(7));
+  });
+
+  it('says how long it has tried, and not only how long one attempt took', async () => {
+    connect(1, 3000);
+    const { outcome } = await call('read', [header(7)], { timeoutMs: 1000 });
+    expect(String(outcome)).toContain('test (tried for 1 s)');
+  });
+
   it('tries the next endpoint meanwhile', async () => {
     connect(2, 3000);
     await call('read', [header(7)], { timeoutMs: 5000 });
