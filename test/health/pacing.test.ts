@@ -27,3 +27,12 @@ it('tells late timers from a long wait', () => {
   clock.now = () => later;
   expect(stalled()).toBe(true);
 });
+
+it('does not blame a few late timers for a long wait', () => {
+  const clock = new ManualClock();
+  const wasOverloaded = watchOverload(clock);
+  clock.advance(5000);
+  const later = clock.now() + 400;
+  clock.now = () => later;
+  expect(wasOverloaded()).toBe(false);
+});

@@ -6,9 +6,12 @@ const TICK_MS = 50;
 const LATE_MS = 50;
 /** In all. It is the shortest time that a check calls slow. */
 const OVERLOADED_MS = 250;
+/** A collection that waits for a slow server takes long, and ordinary delays add up meanwhile. They do not explain that wait. */
+const OVERLOADED_SHARE = 0.1;
 
 /** @returns a function that ends the measurement and gives its result */
 export function watchOverload(clock: Clock): () => boolean {
+  const startedAt = clock.now();
   let lostMs = 0;
   let dueAt = clock.now() + TICK_MS;
   const count = (): void => {
@@ -23,6 +26,6 @@ export function watchOverload(clock: Clock): () => boolean {
   return () => {
     cancel();
     count();
-    return lostMs >= OVERLOADED_MS;
+    return lostMs >= Math.max(OVERLOADED_MS, OVERLOADED_SHARE * (clock.now() - startedAt));
   };
 }
