@@ -1,7 +1,7 @@
 /** Finds and clears the tablespace and WAL directories outside the data directory, which pg_basebackup needs empty. */
 import { readdir, readlink, realpath, stat } from 'node:fs/promises';
 import { isAbsolute, join, resolve } from 'node:path';
-import { entriesOf, isMissing, readIfThere } from '../../base/files.ts';
+import { entriesOf, isMissing, readIfThere, unlessMissing } from '../../base/files.ts';
 import { allProcesses } from '../../base/proc.ts';
 import { removeTree } from '../../base/remove-tree.ts';
 import { PostgresError } from '../postgres.ts';
@@ -141,11 +141,19 @@ export async function emptyUnused(paths: readonly string[], dataDir: string): Pr
   await removePostgresFiles(await unusedBy(paths, dataDir));
 }
 
-/** Those of `paths` that this data directory does not link to. */
+/**
+ * Those of `paths` that this data directory does not link to. The callers delete what is in them, so unlike
+ * {@link linkedDirectories} this never takes a link that cannot be read for a missing one (rule S4).
+ * @throws any I/O error
+ */
 export async function unusedBy(paths: readonly string[], dataDir: string): Promise<string[]> {
-  const real = async (path: string): Promise<string> => await realpath(path).catch(() => path);
-  const used = await Promise.all((await linkedDirectories(dataDir)).map(real));
+  if (paths.length === 0) return [];
+  const tablespaces = join(dataDir, 'pg_tblspc');
+  const names = await entriesOf(tablespaces);
+  const links = [join(dataDir, 'pg_wal'), ...names.map((name) => join(tablespaces, name))];
+  const real = (path: string): Promise<string | null> => realpath(path).catch(unlessMissing);
+  const used = await Promise.all(links.map(real));
   const unused: string[] = [];
-  for (const path of paths) if (!used.includes(await real(path))) unused.push(path);
+  for (const path of paths) if (!used.includes((await real(path)) ?? path)) unused.push(path);
   return unused;
 }

@@ -1,4 +1,5 @@
 import {
+  chmodSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
@@ -6,6 +7,7 @@ import {
   readFileSync,
   renameSync,
   rmSync,
+  symlinkSync,
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -29,6 +31,7 @@ import {
   removeLeftovers,
   swapIn,
 } from '../../../src/postgres/provision/swap.ts';
+import { emptyUnused } from '../../../src/postgres/provision/tablespaces.ts';
 
 let folder: string;
 let places: Places;
@@ -337,4 +340,20 @@ test('a state directory that cannot be made is named with its setting', async ()
   await expect(new Markers(join(folder, 'file', 'state')).begin(MARKER)).rejects.toThrow(
     'tenure.state_dir',
   );
+});
+
+test('a tablespace is not cleared while the links of the data directory cannot be read', async () => {
+  const [links, used, unused] = [
+    join(places.dataDir, 'pg_tblspc'),
+    join(folder, 'used'),
+    join(folder, 'unused'),
+  ];
+  for (const path of [links, join(used, 'PG_17_1'), join(unused, 'PG_17_1')])
+    mkdirSync(path, { recursive: true });
+  symlinkSync(used, join(links, '16384'));
+  chmodSync(links, 0);
+  const emptying = emptyUnused([used, unused], places.dataDir);
+  await expect(emptying.finally(() => chmodSync(links, 0o700))).rejects.toThrow('EACCES');
+  await emptyUnused([used, unused], places.dataDir);
+  expect([readdirSync(used), readdirSync(unused)]).toEqual([['PG_17_1'], []]);
 });
