@@ -1,5 +1,6 @@
 /** Decides a member's next part in a restore in place or its rollback. Pure. */
 import { isPaused } from '../core/model/cluster.ts';
+import type { Known } from '../core/model/known.ts';
 import type { ClusterView } from '../core/model/model.ts';
 import {
   isConfirmed,
@@ -20,8 +21,8 @@ export const isAbandonedName = (folder: string): boolean => ABANDONED.test(folde
 
 export interface MemberFacts extends CommonFacts {
   readonly step: Journal['step'] | null;
-  /** Null: the data directory holds no complete cluster, or cannot be read. */
-  readonly data: { readonly system: string; readonly timeline: number } | null;
+  /** A known null: a clone or a rewind has left the data directory incomplete. */
+  readonly data: Known<{ readonly system: string; readonly timeline: number } | null>;
   readonly holdsLeaderKey: boolean;
   readonly folders: readonly string[];
   /** The folder that the clone is to rewind. */
@@ -75,14 +76,17 @@ export function lastSwitch({ restore, initialize }: ClusterView): RestoreSwitch 
 function hasAbandonedData({ view, data }: MemberFacts, last: RestoreSwitch): boolean {
   // In a later pause, the operator may be recovering an old backup by hand.
   if (last.finished && isPaused(view)) return false;
-  return data?.system === last.system && data.timeline < last.timeline;
+  return data.known && data.value?.system === last.system && data.value.timeline < last.timeline;
 }
 
-/** The folder that the source of the last switch has yet to move into place. */
+/**
+ * The folder that the source of the last switch has yet to move into place. Data that cannot be read make way for it too.
+ * They are only moved aside, and the cluster has no primary until the folder is in place.
+ */
 export function incomingFolder({ name, view, data, folders }: MemberFacts): string | undefined {
   const last = lastSwitch(view);
-  if (last?.source !== name || last.served || (data?.timeline ?? 0) >= last.timeline)
-    return undefined;
+  if (last?.source !== name || last.served) return undefined;
+  if (data.known && data.value !== null && data.value.timeline >= last.timeline) return undefined;
   return folders.find((folder) => folder === last.folder);
 }
 

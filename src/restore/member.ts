@@ -176,9 +176,12 @@ export class RestoreMember {
 }
 
 function dataOf({ interrupted, control, sql }: PostgresFacts): MemberFacts['data'] {
-  if (interrupted !== null) return null;
-  if (control.known)
-    return { system: control.value.systemIdentifier, timeline: recoveryTimeline(control.value) };
-  if (!sql.known || sql.value.timeline === null) return null;
-  return { system: sql.value.systemIdentifier, timeline: sql.value.timeline };
+  const holds = (system: string, timeline: number): MemberFacts['data'] => ({
+    known: true,
+    value: { system, timeline },
+  });
+  if (interrupted !== null) return { known: true, value: null };
+  if (control.known) return holds(control.value.systemIdentifier, recoveryTimeline(control.value));
+  if (!sql.known || sql.value.timeline === null) return control;
+  return holds(sql.value.systemIdentifier, sql.value.timeline);
 }

@@ -27,6 +27,7 @@
  * | stopping   | -          | A rollback has swapped former and target.  | switch                                      |
  * | stopping   | waiting    | The last leader may still accept writes.   | Source: lead, which commits `switched`      |
  */
+import type { Known } from '../core/model/known.ts';
 import type { ClusterView } from '../core/model/model.ts';
 import type { Upgrade } from '../core/model/upgrade.ts';
 import type { CommonFacts } from '../replacement/driver.ts';
@@ -34,8 +35,8 @@ import type { Journal } from './journal.ts';
 
 export interface MemberFacts extends CommonFacts {
   readonly journal: Journal | null;
-  /** The system identifier of the data directory. Null: it holds no complete cluster. Undefined: unknown. */
-  readonly system: string | null | undefined;
+  /** The system identifier of the data directory. A known null: it holds no complete cluster. */
+  readonly system: Known<string | null>;
 }
 
 export type MemberStep =
@@ -77,18 +78,19 @@ function afterSwitch(facts: MemberFacts, upgrade: Upgrade): MemberStep | null {
   const { name, view, journal, system, runs } = facts;
   const { phase, source, keeper } = upgrade;
   const isCurrent = isAbout(journal, upgrade);
+  const holds = (wanted: string | null): boolean => system.known && system.value === wanted;
   // A member that is rebuilt after the finish has nothing to do with the upgrade.
-  const isEmpty = system === null && !(phase === 'finished' && upgrade.ready.includes(name));
-  if (!isCurrent && (isEmpty || system === upgrade.former.system)) return 'switch';
+  const isEmpty = holds(null) && !(phase === 'finished' && upgrade.ready.includes(name));
+  if (!isCurrent && (isEmpty || holds(upgrade.former.system))) return 'switch';
   if (phase === 'stopping') return isCurrent && source === name ? 'lead' : null;
   const step = isCurrent ? journal?.step : 'done';
-  if (runs !== null && system === upgrade.target.system && !upgrade.ready.includes(name))
+  if (runs !== null && holds(upgrade.target.system) && !upgrade.ready.includes(name))
     return 'report-ready';
   const waitsForFinish = keeper === name && upgrade.keeperWaits === true && phase !== 'finished';
   if (step === 'waiting' && !waitsForFinish && hasTurn(name, view, upgrade)) {
     // The former data must stay until the linked ones are seen in place, because `link` may still be running.
-    if (!journal?.links || journal.isSource || system === upgrade.target.system) return 'take-turn';
-    return system === null ? 'link' : null;
+    if (!journal?.links || journal.isSource || holds(upgrade.target.system)) return 'take-turn';
+    return holds(null) ? 'link' : null;
   }
   const areLinked =
     phase === 'finished' || (upgrade.links ?? []).every((one) => upgrade.ready.includes(one));

@@ -118,5 +118,6 @@ export class UpgradeMember {
 function systemOf({ dataDirectory, control, interrupted }: PostgresFacts): MemberFacts['system'] {
   const isEmpty =
     dataDirectory.kind === 'absent' || dataDirectory.kind === 'empty' || interrupted !== null;
-  return isEmpty ? null : control.known ? control.value.systemIdentifier : undefined;
+  if (isEmpty) return { known: true, value: null };
+  return control.known ? { known: true, value: control.value.systemIdentifier } : control;
 }

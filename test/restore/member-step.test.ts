@@ -15,9 +15,11 @@ interface Scene extends Partial<Omit<MemberFacts, 'view' | 'name'>>, Omit<Situat
   readonly system?: string;
 }
 
-const on = (timeline: number) => ({ system: SYSTEM, timeline });
+const on = (timeline: number, system = SYSTEM) =>
+  ({ known: true, value: { system, timeline } }) as const;
+const UNREADABLE = { known: false, why: 'I/O error' } as const;
 const KEPT = 'before-timeline-12';
-const EMPTY = { data: null, runs: null, step: 'waiting', folders: [KEPT] } as const;
+const EMPTY = { data: UNREADABLE, runs: null, step: 'waiting', folders: [KEPT] } as const;
 const REWINDING = { ...EMPTY, last: { rewinds: ['n3'] }, defersToRewinds: true } as const;
 const PAUSED = { config: { pause: true } };
 
@@ -98,7 +100,8 @@ describe("a member's step in a restore in place", () => {
     ],
     ['also those of a clone', 'n3', { last: {}, data: on(1), step: 'cloning' }, 'replace-data'],
     ['not in a later pause', 'n3', { last: { finished: true }, data: on(1), ...PAUSED }, null],
-    ["not another cluster's", 'n3', { last: {}, data: { system: '1', timeline: 1 } }, null],
+    ['not data that cannot be read', 'n3', { last: {}, data: UNREADABLE }, null],
+    ["not another cluster's", 'n3', { last: {}, data: on(1, '1') }, null],
     ['not after a major upgrade', 'n3', { last: {}, data: on(1), system: '2' }, null],
     ['an interrupted move goes on without a record', 'n2', { step: 'installing' }, 'replace-data'],
     [

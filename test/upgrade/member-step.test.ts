@@ -40,7 +40,9 @@ const journal = (step: Journal['step'], more: Partial<Journal> = {}): Journal =>
   ...more,
 });
 
-interface Scene extends Partial<Omit<MemberFacts, 'view'>> {
+interface Scene extends Partial<Omit<MemberFacts, 'view' | 'system'>> {
+  readonly system?: string | null;
+  readonly isUnreadable?: true;
   readonly upgrade?: Partial<Upgrade> | null;
   readonly initialize?: string;
   readonly leader?: string | null;
@@ -57,7 +59,10 @@ function stepOf(
     members: members.map((one) => ({ name: one, state: 'running' })),
     ...(upgrade && { upgrade: { ...UPGRADE, ...upgrade } }),
   } as unknown as ClusterView;
-  return memberStep({ name, view, journal: null, system: null, runs: null, ...facts });
+  const system: MemberFacts['system'] = facts.isUnreadable
+    ? { known: false, why: 'I/O error' }
+    : { known: true, value: facts.system ?? null };
+  return memberStep({ name, view, journal: null, runs: null, ...facts, system });
 }
 
 describe("a member's step in an upgrade", () => {
@@ -111,7 +116,7 @@ describe("a member's step in an upgrade", () => {
     [
       'it keeps its old data while its disk does not answer',
       's',
-      { journal: linking, upgrade: { ready: ['p'] }, system: undefined },
+      { journal: linking, upgrade: { ready: ['p'] }, isUnreadable: true },
       null,
     ],
     [
@@ -132,7 +137,7 @@ describe("a member's step in an upgrade", () => {
       { journal: offering, upgrade: { links: ['s'], ready: ['p', 's'] }, system: '17' },
       'end-links',
     ],
-    ['unreadable data are left alone', 's', { system: undefined }, null],
+    ['unreadable data are left alone', 's', { isUnreadable: true }, null],
     ["another cluster's data are left alone", 's', { system: '99' }, null],
     ['a member that the record does not name is left alone', 'x', { system: '15' }, null],
     [

@@ -10,6 +10,7 @@ import { editYaml, readMachine } from '../settings.ts';
 import { etcdProcesses, killEtcd } from '../system/processes.ts';
 import { differenceFrom, differing, majorityAgainst, type Sample } from './comparison.ts';
 import { faultText, type Log, markFault, pruneAside, readEtcdFile } from './data-directory.ts';
+import { mayPruneAside } from './discard-rules.ts';
 import { sampleMembers } from './samples.ts';
 
 const COMPARE_MS = scaled(5000, 2000);
@@ -102,7 +103,7 @@ export class EtcdMonitor {
       const down = own.voters.filter((voter) => !samples.some((one) => one.address === voter));
       await Promise.all(down.map((voter) => introduce(cluster.machine, voter, own.voters)));
     }
-    if (own.learner || own.laterRevision !== null) await pruneAside(layout, this.#log);
+    if (mayPruneAside(address, samples)) await pruneAside(layout, this.#log);
   }
 
   /** Restarts a member that does not serve, as with another Raft log. Only the check before a start can read its data. */

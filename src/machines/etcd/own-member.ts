@@ -12,6 +12,7 @@ import {
   readEtcdFile,
   setAside,
 } from './data-directory.ts';
+import { replacementOf } from './discard-rules.ts';
 import { diskProblem, recordDisk } from './disk.ts';
 
 /**
@@ -62,15 +63,19 @@ export async function removeFaultyMember(
   const own = members.find((one) => one.address === address);
   const file = await readEtcdFile(layout);
   const fault = own && file.hasMember ? await faultOf(file) : null;
-  if (own === undefined || fault === null || diskProblem(layout) !== null) return;
-  // A new member has no data until it starts.
-  if (own.name === '' && fault.kind === 'missing') return;
-  // While tenure-etcd is stopped, no new member could start, and an operator may be moving the data.
-  if (processesOf(layout, 'etcd').length === 0) return;
-  const [other] = voters.filter((one) => one !== address);
-  if (other === undefined)
+  if (own === undefined || fault === null) return;
+  const replacement = replacementOf({
+    address,
+    fault,
+    voters,
+    hasRun: own.name !== '',
+    hasDiskProblem: diskProblem(layout) !== null,
+    launcherRuns: processesOf(layout, 'etcd').length > 0,
+  });
+  if (replacement.do === 'report')
     throw new Error(`${faultText(file, fault)}, and it is the only voter. ${REBUILD_ADVICE}`);
+  if (replacement.do !== 'remove') return;
   // etcd refuses this if the remaining voters would have no quorum.
-  await cluster.etcd.remove(cluster.etcdUrl(other), own.id);
+  await cluster.etcd.remove(cluster.etcdUrl(replacement.through), own.id);
   log(`removed this machine's etcd member in order to replace it: ${faultText(file, fault)}`);
 }

@@ -31,6 +31,7 @@ import {
   readPosition,
   setAside,
 } from './data-directory.ts';
+import { peerWithQuorum } from './discard-rules.ts';
 import { diskProblem, recordDisk } from './disk.ts';
 import { createData, EtcdExit, openData } from './isolated-run.ts';
 import { repairEtcdFile } from './repair.ts';
@@ -88,7 +89,8 @@ async function prepareData(machine: Machine, log: Log): Promise<boolean> {
     throw new Error(`${messageOf(error)}; run install -d -o postgres -m 700 ${layout.lib}`);
   });
   const file = await readEtcdFile(layout);
-  if (await exists(layout.foundEtcd)) return await found(machine, file, log);
+  if (await exists(layout.foundEtcd))
+    return await foundEtcd(machine, file, await sampleOthers(machine), log);
   if (!file.hasMember) return false;
   let fault = await faultOf(file);
   if (fault === null || fault.kind === 'unreadable') {
@@ -104,9 +106,14 @@ function sampleOthers(machine: Machine, revisions: readonly number[] = []): Prom
 }
 
 /** Founds a cluster unless a peer has a quorum. The request is deleted last, so a crash lets the next run begin again. */
-async function found(machine: Machine, file: EtcdFile, log: Log): Promise<boolean> {
+export async function foundEtcd(
+  machine: Machine,
+  file: EtcdFile,
+  others: readonly Sample[],
+  log: Log,
+): Promise<boolean> {
   const { layout, address, ports } = machine;
-  const working = (await sampleOthers(machine)).find((one) => one.laterRevision !== null);
+  const working = peerWithQuorum(others);
   if (working === undefined) {
     await setAside(file, log);
     await createData(machine, file);
@@ -134,9 +141,7 @@ async function examine(machine: Machine, file: EtcdFile): Promise<Fault | null> 
   if (own instanceof EtcdExit)
     return { kind: 'unreadable', reason: `are damaged (${own.message})` };
   const others = await sampleOthers(machine, [own.revision]);
-  const listed = others.some((one) => one.laterRevision !== null)
-    ? await listedMember(machine)
-    : undefined;
+  const listed = peerWithQuorum(others) ? await listedMember(machine) : undefined;
   const reason = whyWrong({
     address,
     own,
