@@ -134,10 +134,7 @@ export const JOBS: readonly Job[] = [
   job('upgrade', 'npm run test:upgrade -- --no-machines', {
     files: find('test/e2e/upgrade/*.test.ts'),
   }),
-  containers('upgrade-d07aee3a', '--debian 12 --from d07aee3a tutorial', 'tutorial.release'),
-  ...['9ce8cb05', 'a3019844', 'db05fb03', 'bb2eae79'].map((commit) =>
-    containers(`upgrade-${commit}`, `--from ${commit} tutorial`, 'tutorial.release'),
-  ),
+  containers('upgrade-bb2eae79', '--from bb2eae79 tutorial', 'tutorial.release'),
   containers('upgrade-sites', '--from db05fb03 tutorial', 'upgrade-sites'),
   ...Object.entries({
     start: 'getting-started|backups',

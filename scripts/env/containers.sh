@@ -18,7 +18,7 @@
 #                PostgreSQL, which may come from experimental. For adoption also 12-MAJOR, with conda-forge's PostgreSQL.
 #   --buildkit   images made by BuildKit, and compose 2, both with Debian 13's programs; otherwise the legacy
 #                builder, and what compose there is
-#   --from COMMIT  the release that tutorial.release upgrades: d07aee3a (default), the first with init, or a later one.
+#   --from COMMIT  the release that tutorial.release upgrades. The default is the previous one.
 #                upgrade-sites needs db05fb03.
 # Where no engine can run at all it says so and succeeds; with TENURE_TEST_REPORT=FILE the reason is in
 # FILE.unavailable. Installs what is missing from Debian
@@ -33,7 +33,7 @@ usage() {
 }
 tasks= buildkit= no_tutorial= postgres= script_images=
 debian_release=13
-from=d07aee3aefd9e58bc4bd4c4e8aa6e677695a72e7
+from=bb2eae796d98716e0d5c049dfafe9977e68e4247
 while [ $# -gt 0 ]; do
   case $1 in
     --from) from=${2:?--from needs a commit}; shift 2; continue ;;

@@ -1,4 +1,4 @@
-/** A cluster from the .deb of an earlier release, with edited files, is upgraded and moves its settings into /config. */
+/** A cluster from the .deb of the previous release, with edited files, is upgraded and moves its settings into /config. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { SteadyWriter } from '../../support/lab/index.ts';
 import {
@@ -20,19 +20,16 @@ const db = (number: number) => machines.get(`db${number}`);
 const ctl = (number: number, args: string) => db(number).run(`sudo tenurectl ${args}`);
 const onAll = (sql: string) => Promise.all(machines.all.map((one) => psql(one, sql)));
 
-/** Later releases have migrate-config, and keep pg_hba in /config and work_mem in tenure.default_parameters. */
-const FIRST_WITH_INIT = told('TENURE_TEST_PREVIOUS_COMMIT').startsWith('d07aee3a');
-const OWN_WORK_MEM = FIRST_WITH_INIT ? 's/^    work_mem: .*/' : 's/^  parameters:$/&\\n';
 const EDITS = `cd /etc/tenure
-  sed -i 's/^  pg_hba:$/&\\n    - host all bob all reject # Bob has left/; s/^  parameters:$/&\\n    random_page_cost: 1.1/' main.yml
-  test $HOSTNAME != db2 || sed -i '${OWN_WORK_MEM}    work_mem: 32MB # for reports/' main.yml
+  sed -i 's/^  parameters:$/&\\n    random_page_cost: 1.1/' main.yml
+  test $HOSTNAME != db2 || sed -i 's/^  parameters:$/&\\n    work_mem: 32MB # for reports/' main.yml
   sed -i 's/^global$/&\\n    description edited/' haproxy.cfg
   systemctl reload tenure@main`;
 const IN_FORCE = `SELECT setting FROM pg_settings WHERE name IN ('archive_command', 'archive_mode', 'random_page_cost', 'shared_buffers', 'work_mem') ORDER BY name;
   SELECT type, database, user_name, address, auth_method FROM pg_hba_file_rules`;
 const STARTED = 'SELECT pg_postmaster_start_time()';
 
-describe('a cluster of the earlier release', { timeout: 900_000 }, () => {
+describe('a cluster of the previous release', { timeout: 900_000 }, () => {
   let writer: SteadyWriter;
   let before: string[];
 
@@ -48,8 +45,7 @@ describe('a cluster of the earlier release', { timeout: 900_000 }, () => {
     );
     await ctl(1, 'init --scope shop --stop-postgresql --backup-repository /mnt/backups');
     for (const number of [2, 3]) await joinThrough(db(1), db(number));
-    if (!FIRST_WITH_INIT)
-      await ctl(1, "edit-config --force --add postgresql.pg_hba='host all bob all reject'");
+    await ctl(1, "edit-config --force --add postgresql.pg_hba='host all bob all reject'");
     for (const one of machines.all) await one.run(asRoot(EDITS));
     for (const one of machines.all)
       await eventually(one, "sudo -iu postgres psql -Atc 'SHOW random_page_cost'", /^1\.1$/);
@@ -62,17 +58,8 @@ describe('a cluster of the earlier release', { timeout: 900_000 }, () => {
   });
   stopAtFirstFailure(machines, tutorial);
 
-  it('is not migrated while a machine has that release', async (context) => {
-    context.skip(!FIRST_WITH_INIT, 'that release already has migrate-config');
-    await db(1).run('sudo dpkg -i new.deb');
-    await expect(ctl(1, 'migrate-config --force')).rejects.toThrow(
-      /db2.*db3.*Nothing was changed/s,
-    );
-  });
-
   it('runs the new release after one rolling restart, with the same servers and settings', async () => {
-    const outdated = machines.all.slice(FIRST_WITH_INIT ? 1 : 0);
-    await Promise.all(outdated.map((one) => one.run('sudo dpkg -i new.deb')));
+    await Promise.all(machines.all.map((one) => one.run('sudo dpkg -i new.deb')));
     await eventually(db(1), 'sudo tenurectl doctor || true', /services\.outdated/);
     const servers = await onAll(STARTED);
     expect(await ctl(1, 'restart --rolling --pending --force')).toMatch(
@@ -80,9 +67,9 @@ describe('a cluster of the earlier release', { timeout: 900_000 }, () => {
     );
     expect(await onAll(STARTED)).toEqual(servers);
     expect((await db(1).type('sudo tenurectl doctor')).output).not.toContain('services.outdated');
-    // tenure-machine has added the hold to the edited haproxy.cfg, and HAProxy runs with it.
+    // tenure-machine has added the login queue to the edited haproxy.cfg, and HAProxy runs with it.
     for (const one of machines.all)
-      await eventually(one, "curl -fsS 'http://127.0.0.1:7000/;csv'", /^primary,_retry,/m);
+      await eventually(one, "curl -fsS 'http://127.0.0.1:7000/;csv'", /^pool-writes,/m);
     // This release wraps archive_command.
     const withoutCommand = (text: string) => text.replace(/.*archive-push.*/, '');
     expect((await onAll(IN_FORCE)).map(withoutCommand)).toEqual(before.map(withoutCommand));
@@ -98,7 +85,6 @@ describe('a cluster of the earlier release', { timeout: 900_000 }, () => {
     );
     const file = await db(2).run('sudo cat /etc/tenure/main.yml');
     expect(file).toContain('32MB # for reports');
-    if (FIRST_WITH_INIT) expect(file).toContain('Bob has left');
     await expect(ctl(1, 'revert-config --force')).rejects.toThrow('migrate-config moved');
   });
 

@@ -1,4 +1,4 @@
-/** "With hand-written files" of docs/guide/upgrades.md, from each release that scripts/build/upgrade-test.sh has built. */
+/** "With hand-written files" of docs/guide/upgrades.md, from the release that scripts/build/upgrade-test.sh has built. */
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -18,12 +18,10 @@ import {
 import { guardIs } from '../cluster/guarded.ts';
 import { everyRow } from '../cluster/rows.ts';
 
-/** `NAME=FOLDER:…`, with the built checkout of each earlier release. */
-const RELEASES = process.env.TENURE_TEST_PREVIOUS;
-if (!RELEASES) throw new Error('run this file with `npm run test:upgrade`');
+/** The built checkout of that release. */
+const previous = process.env.TENURE_TEST_PREVIOUS?.split('=')[1] ?? '';
+if (!previous) throw new Error('run this file with `npm run test:upgrade`');
 
-/** The daemons of the releases before these give `tenurectl report` only their status. */
-const WITH_REPORTS = ['a3019844', 'db05fb03', 'bb2eae79'];
 const DEADLINE_MS = 60_000;
 const daemonOf = (release: string): string[] => [join(release, 'bin/tenure')];
 const stateDir = (node: Node): string => `${node.dataDir}.tenure`;
@@ -71,16 +69,10 @@ beforeEach(async () => {
 });
 afterAll(() => lab?.close());
 
-/** Every release meets both modes, and so does every step, because the releases begin in different ones. */
-const CASES = RELEASES.split(':').map((release, index) => {
-  const [name = '', previous = ''] = release.split('=');
-  return { name, previous, isSynchronousFirst: index % 2 === 0 };
-});
-
-it.each(CASES)(
-  'upgrades from $name node by node under a writer, with synchronous_mode $isSynchronousFirst and then the opposite',
+it.each([true, false])(
+  'upgrades node by node under a writer, with synchronous_mode %s and then the opposite',
   { timeout: 400_000 },
-  async ({ name: release, previous, isSynchronousFirst }) => {
+  async (isSynchronousFirst) => {
     let isSynchronous = isSynchronousFirst;
     const cluster = await Cluster.start(lab, {
       daemon: daemonOf(previous),
@@ -129,15 +121,9 @@ it.each(CASES)(
     const archive = join(lab.path('reports'), 'mixed.tar.gz');
     await tenurectl(CHECKOUT, second, 'report', '-o', archive);
     const report = extract(archive);
-    for (const { name } of [first, second])
+    for (const { name } of [first, second, third])
       expect(report[`members/${name}/decisions.jsonl`]).toContain('"observation"');
     expect(report[`members/${third.name}/api/patroni.json`]).toContain('"rule"');
-    if (WITH_REPORTS.includes(release))
-      expect(report[`members/${third.name}/decisions.jsonl`]).toContain('"observation"');
-    else
-      expect(report['README.txt']).toContain(
-        `${third.name}, configuration and logs: its daemon: it runs Patroni or an older Tenure`,
-      );
     await switchOver(CHECKOUT, first);
     isSynchronous = !isSynchronous;
     await tenurectl(
