@@ -65,7 +65,7 @@ export function lastGood(
   }
 }
 
-/** Earlier versions read `password: !Secret` as the empty password, and kept that as good. */
+/** A stored copy may have the empty password for `password: !Secret`, which YAML reads as a tag. */
 function withoutMisreadPassword(
   tree: Tree,
   path: string | undefined,

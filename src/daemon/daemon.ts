@@ -599,7 +599,7 @@ export class Daemon {
     if (previous.kind === 'healthy') return previous.why;
     if (previous.kind === 'ended') this.#log('warning', previous.why);
     if (missing.length > 0) return missing.join('; ');
-    // The first release kept no list of slots; the cached /config names those that it created.
+    // slots.json may be missing, and the cached /config also names the slots that came from the configuration.
     if (this.#policy.seenConfig !== null)
       this.#nodeState.slots.add(this.#policy.settings.permanentSlots);
     return null;

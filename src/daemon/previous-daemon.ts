@@ -95,7 +95,7 @@ async function isOfThisBoot(stateDir: string, clock: Clock): Promise<boolean> {
   try {
     const boot = await readIfThere(join(stateDir, BOOT_FILE));
     if (boot) return boot === bootId();
-    // The first release recorded no boot.
+    // Without a record of the boot, the file's age decides.
     const { mtimeMs } = await stat(join(stateDir, FILE));
     return clock.wall().getTime() - mtimeMs < uptime() * 1000;
   } catch {

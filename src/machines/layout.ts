@@ -21,7 +21,7 @@ export function layoutOf(root: string) {
     tenure: join(etc, 'main.yml'),
     passwords: join(etc, 'passwords.yml'),
     secrets: join(etc, 'secrets'),
-    /** Beside that directory, which an operator of an earlier release may have closed to postgres. */
+    /** Beside that directory, which an operator may have closed to postgres. */
     secretsRecord: join(etc, 'secrets.json'),
     etcd: join(etc, 'etcd.yml'),
     haproxy: join(etc, 'haproxy.cfg'),
@@ -62,6 +62,8 @@ export function layoutOf(root: string) {
     nextTls: join(tls, 'next'),
     rotation: join(etc, 'rotation.json'),
     site: join(etc, 'site.json'),
+    /** The migrations that have changed this machine's files. */
+    migrations: join(lib, 'migrations.json'),
     etcdData: join(lib, 'etcd'),
     etcdCheck: join(lib, 'etcd-check'),
     etcdCheckConfig: join(lib, 'etcd-check/etcd.json'),
@@ -85,7 +87,7 @@ export const clientsCa = ({ site, sitesCert, caCert }: Layout): string =>
 export const companyCa = ({ serverCa }: Layout): string | null =>
   existsSync(serverCa) ? serverCa : null;
 
-/** The folder for a new machine's data. Red Hat's packages have their own, but earlier releases used Debian's there too. */
+/** The folder for a new machine's data. Red Hat's packages have their own, but a machine that has Debian's keeps to it. */
 export function newDataFolder({ root, databases }: Layout): string {
   const redHat = join(root, 'var/lib/pgsql');
   return existsSync(redHat) && !existsSync(databases) ? redHat : databases;

@@ -6,6 +6,7 @@ import * as z from 'zod';
 import { readIfThere, writeIfChanged } from '../base/files.ts';
 import { valueAt } from '../base/objects.ts';
 import { withPrivileges } from '../base/system-commands.ts';
+import { setKey } from './daemon/set-key.ts';
 import { companyCa, hostOf, type Layout, layoutOf, type Ports, portsOf } from './layout.ts';
 import { hasOtherPoolers } from './pgbouncer/setting.ts';
 
@@ -26,11 +27,11 @@ export const clusterSchema = z.object({
   /** When `tenurectl recover` last replaced that etcd, in epoch ms. */
   recovered_at: z.number().optional(),
   pgbouncer: z.boolean(),
-  /** The `max_connections` for which every machine sizes `work_mem`. Earlier releases omit it, and assume 100. */
+  /** The `max_connections` for which every machine sizes `work_mem`. Absent: 100. */
   sized_connections: z.int().positive().optional(),
   /** Printed join commands have --stop-postgresql, because the first machine had Debian's cluster too. */
   stop_postgresql: z.boolean().optional(),
-  /** Only from earlier releases, which wrote `tenure.backup` into every main.yml. */
+  /** Only in a cluster that has `tenure.backup` in every main.yml, and not in `/config`. */
   backup_repository: z.string().optional(),
   roles: z.object({ superuser: z.string(), replication: z.string(), rewind: z.string() }),
   adopted: z.object({ hba: z.array(z.string()), ident: z.array(z.string()) }).optional(),
@@ -260,7 +261,7 @@ export async function editYaml(
   const before = JSON.stringify(document.toJS());
   for (const [key, value] of Object.entries(values)) {
     if (value === undefined) document.deleteIn(key.split('.'));
-    else document.setIn(key.split('.'), value);
+    else setKey(document, key.split('.'), value);
   }
   if (JSON.stringify(document.toJS()) === before) return false;
   return await writeIfChanged(path, document.toString({ lineWidth: 0, directives: false }), 0o600);

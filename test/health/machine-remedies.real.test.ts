@@ -10,7 +10,8 @@ import { findProgram } from '../../src/machines/system/programs.ts';
 import { obtainCertificate } from '../../src/machines/tls/renewal.ts';
 import { ensureServerCertificate } from '../../src/machines/tls/server-certificate.ts';
 import type { Finding } from '../../src/protocol/health.ts';
-import { found, OFFSET, PORTS, siteIn, succeeded, type TestMachine } from '../machines/site.ts';
+import { ADDRESS, storedText } from '../formats/fixtures.ts';
+import { found, PORTS, siteIn, succeeded, type TestMachine } from '../machines/site.ts';
 import { connect, Lab, SCALED_TIME } from '../support/lab/index.ts';
 import { startReceiver } from '../support/lab/receiver.ts';
 import { type Repair, repairs as repairsBy, typeOn, untilFound } from './repairs.ts';
@@ -105,13 +106,10 @@ it('services.outdated', () => repairs('services.outdated', { cause: installHapro
 it('services.haproxy-rules', async () => {
   const { address, layout } = db2;
   const conflict = '\n    balance first';
-  const earlier = readFileSync(
-    join(import.meta.dirname, '../machines/haproxy/haproxy-rules-2.cfg'),
-    'utf8',
-  )
-    .replaceAll(/(?<=:|agent-port )[57]00[01]\b/g, (port) => String(Number(port) + OFFSET))
-    .replaceAll(/\/(etc|var\/lib)\/tenure/g, (path) => join(layout.root, path))
-    .replaceAll(/\*|127\.0\.0\.1/g, address);
+  const earlier = storedText('0.3.0', 'etc/tenure/haproxy.cfg', layout.root).replaceAll(
+    ADDRESS,
+    address,
+  );
   await repairs('services.haproxy-rules', {
     cause: async () => {
       await db2.stop('serve-machine', 'haproxy');

@@ -176,8 +176,10 @@ export class TestMachine {
     return copy;
   }
 
-  async powerOn(): Promise<void> {
-    for (const command of this.#commands) await this.#start(command);
+  /** @param commands by default, those that `init` or `join` has printed */
+  async powerOn(commands = this.#commands): Promise<void> {
+    this.#commands = commands;
+    for (const command of commands) await this.#start(command);
   }
 
   /** Starts the services that have one of `words` in their command. */

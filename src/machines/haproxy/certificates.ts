@@ -7,30 +7,24 @@ import type { Layout } from '../layout.ts';
 import type { Machine } from '../settings.ts';
 import { processesOf } from '../system/processes.ts';
 import { certificatesIn } from '../tls/authority-files.ts';
-import { ensureServerCertificate } from '../tls/server-certificate.ts';
-import { editHaproxyFile } from './edit.ts';
 import { endFormerWorkers, reloadHaproxy } from './restart.ts';
+import { settingsOf } from './sections.ts';
 import { askHaproxy } from './socket.ts';
 
-/** An earlier release wrote the checks without one. */
-export function withClientCertificate(text: string, { caCert, serverCert }: Layout): string {
-  const trust = `ca-file ${caCert}`;
-  return text.replace(/^[ \t]*(?:default-)?server [^#\n]*/gm, (line) =>
-    /\scrt\s/.test(line) ? line : line.replace(trust, () => `${trust} crt ${serverCert}`),
-  );
-}
-
+/** Whether a check trusts ca.crt without a client certificate, in the file or in the process that has not loaded it yet. */
 export async function needsReload(layout: Layout): Promise<boolean> {
-  const text = await readFile(layout.haproxy, 'utf8');
-  return withClientCertificate(text, layout) !== text;
+  const checks = settingsOf(await readFile(layout.haproxy, 'utf8')).filter(
+    (line) => /^(default-)?server /.test(line) && line.includes(`ca-file ${layout.caCert}`),
+  );
+  if (checks.some((line) => !line.includes(' crt '))) return true;
+  const loaded = await askHaproxy(layout, ['show ssl cert']);
+  return checks.length > 0 && loaded.every((line) => line.startsWith('#'));
 }
 
 export async function loadIntoHaproxy(machine: Machine): Promise<void> {
   const { layout } = machine;
   if (processesOf(layout, 'haproxy').length === 0) return;
   if (!(await needsReload(layout)) && (await loadAtRuntime(layout))) return;
-  await ensureServerCertificate(machine);
-  await editHaproxyFile(layout, (text) => withClientCertificate(text, layout));
   await reloadHaproxy(machine);
   await endFormerWorkers(machine);
 }

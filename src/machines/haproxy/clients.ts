@@ -70,7 +70,7 @@ export class HaproxyClients {
     if (admitted !== null && !(await this.#hasRule(layout))) await this.#reload(machine);
   }
 
-  /** The file of an earlier release lacks the rule, and only a reload can add one. Open sessions stay with the former worker. */
+  /** Only a reload can add the rule to a section. Open sessions stay with the former worker. */
   async #reload(machine: Machine): Promise<void> {
     const { layout } = machine;
     await checkHaproxyFile(layout.haproxy);
@@ -107,7 +107,8 @@ export function haproxyClientsText(admitted: Admitted): string {
 }
 
 /**
- * Adds the rule to each section that leads clients to PostgreSQL, and keeps the rest of the file.
+ * Adds the rule to each section that leads clients to PostgreSQL, and keeps the rest of the file. This is no migration,
+ * because the operator can add such a section at any time, and no conflicting edit may leave a port open.
  * @throws Error there is no such section
  */
 export function withClientsRule(
@@ -119,7 +120,7 @@ export function withClientsRule(
     `^\\s*((listen|default_backend|use_backend)\\s+(primary|replicas)(\\s|$)|server\\s+\\S+\\s+\\S+:(${ports.postgres}|${ports.pgbouncer})\\b|bind\\s+\\S*:(${ports.primary}|${ports.replicas})\\b)`,
     'm',
   );
-  // Only HAProxy itself connects to the frontend "retry", which earlier rules call "agent", and only PgBouncer to the queue.
+  // Only HAProxy itself connects to the frontend "retry" ("agent" before migration 3), and only PgBouncer to the queue.
   const takesClients = (section: string): boolean =>
     /^(listen|frontend) (?!(agent|retry|pool-\w+)$)/.test(headingOf(section)) &&
     route.test(section);

@@ -32,7 +32,7 @@ function slotsOf(machines: readonly Server[]): [id: string, server: Server | und
   ]);
 }
 
-/** @param agent the file has earlier rules, which need an agent check on each server of `primary` */
+/** @param agent the file lacks migration 3, and needs an agent check on each server of `primary` */
 function serverLines(
   machine: Machine,
   backend: Backend,

@@ -37,7 +37,7 @@ async function readVariable(layout: Layout, name: string): Promise<number> {
   return Number(/value=<(\d+)>/.exec(answer)?.[1] ?? 0);
 }
 
-/** False: HAProxy runs with the rules of an earlier release. */
+/** False: HAProxy has loaded a file that lacked a migration. */
 export async function runsPresentRules(layout: Layout): Promise<boolean> {
   return (await readVariable(layout, VERSION_VARIABLE)) >= RULES_VERSION;
 }

@@ -14,8 +14,8 @@ export type Backend = (typeof BACKENDS)[number];
 
 type Lines = readonly string[];
 
-/** Raise it, with a migration, after a change of the rules or of tenure.lua. HAProxy's reload is then pending. */
-export const RULES_VERSION = 6;
+/** The number of the last migration of haproxy.cfg. A change of the rules or of tenure.lua needs one, so that a reload is pending. */
+export const RULES_VERSION = 7;
 /** Holds the version, in a file of `init` and in the process that has loaded it. */
 export const VERSION_VARIABLE = 'proc.rules';
 export const VERSION_RULE = `\

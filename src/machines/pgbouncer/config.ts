@@ -137,11 +137,7 @@ function withTracking(text: string, settings: Row): string {
 
 /** @param settings those of the running PgBouncer */
 export function withCorrections(text: string, settings: Row): string {
-  // An earlier release made every client of the probe PgBouncer's role. A reload cannot take `user` from an entry.
-  const corrected = withTracking(text, settings).replace(
-    new RegExp(`^tenure_probe( *=.*) user=${PGBOUNCER_ROLE}\\b`, 'm'),
-    'tenure_probe_route$1',
-  );
+  const corrected = withTracking(text, settings);
   const isChosen = /^\s*max_prepared_statements\b/m.test(text);
   return settings.max_prepared_statements === '0' && !isChosen
     ? addTo(corrected, 'pgbouncer', `max_prepared_statements = ${PREPARED_STATEMENTS}`)

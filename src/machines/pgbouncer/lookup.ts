@@ -49,7 +49,7 @@ export async function createLookup(sql: Sql): Promise<void> {
   await sql(inTransaction(CREATE), LOOKUP_DATABASE);
 }
 
-/** An earlier release put the function into every database. */
+/** For the copies of the function that restored or migrated data have in other databases. */
 export async function dropLookup(sql: Sql, database: string): Promise<void> {
   await sql(inTransaction(DROP), database);
 }

@@ -48,7 +48,7 @@ export const reportSchema = z.object({
   waiting: z.string().nullable(),
   /** What a rotation would break on this machine. */
   obstacles: z.array(z.string()),
-  /** A new CA needs a reload of HAProxy, because haproxy.cfg is of an earlier release. */
+  /** A new CA needs a reload of HAProxy, because one of its checks has no client certificate. */
   reloadsHaproxy: z.boolean().optional(),
 });
 

@@ -4,7 +4,6 @@ import { clock } from '../../base/clock.ts';
 import { scaled } from '../../base/time-scale.ts';
 import type { Snapshot } from '../cluster.ts';
 import type { Duty, DutyContext } from '../duty.ts';
-import { editYaml } from '../settings.ts';
 import { writeLocalSecrets } from './files.ts';
 import { secretNames, versionOf } from './secrets.ts';
 import { openSecrets, updateSecrets } from './store.ts';
@@ -28,9 +27,6 @@ export function secretsDuty(context: DutyContext): Duty {
         context.requestReload();
         context.log(`secrets: ${secretNames(secrets).join(', ') || 'none'}`);
       }
-      // The main.yml of an earlier release does not name the directory.
-      const directory = { 'tenure.secrets_dir': layout.secrets };
-      if (secrets.length > 0 && (await editYaml(layout.tenure, directory))) context.requestReload();
       if (versionOf(secrets) !== versionOf(stored)) {
         await updateSecrets(cluster, (all) => all);
         context.log('stored the secrets that etcd lacked');

@@ -4,7 +4,8 @@ import { adoptionDuty } from '../adoption/duty.ts';
 import type { Duty, DutyContext } from '../duty.ts';
 import { haproxyClientsDuty } from '../haproxy/clients.ts';
 import { formerWorkersDuty } from '../haproxy/former-workers.ts';
-import { haproxyRulesDuty } from '../haproxy/rules-duty.ts';
+import { haproxyScriptDuty } from '../haproxy/script-duty.ts';
+import { migrationsDuty } from '../migrations/runner.ts';
 import { pgbouncerClientsDuty } from '../pgbouncer/clients.ts';
 import { pgbouncerDuty } from '../pgbouncer/duty.ts';
 import { pgbouncerReconnectDuty } from '../pgbouncer/reconnect-duty.ts';
@@ -20,7 +21,9 @@ export const DUTIES: readonly ((context: DutyContext) => Duty)[] = [
   serverCertificateDuty,
   sourceAddressesDuty,
   haproxyClientsDuty,
-  haproxyRulesDuty,
+  haproxyScriptDuty,
+  // The migrated files name server.pem, haproxy.lua and the secrets, which the duties above write.
+  migrationsDuty,
   pgbouncerClientsDuty,
   pgbouncerDuty,
   pgbouncerReconnectDuty,

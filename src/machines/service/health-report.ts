@@ -18,10 +18,10 @@ import type {
 } from '../../protocol/machine-services.ts';
 import type { Cluster } from '../cluster.ts';
 import { readEtcdFile } from '../etcd/data-directory.ts';
-import { whyNotUpdated } from '../haproxy/rules-duty.ts';
 import { runsWithoutLua } from '../haproxy/socket.ts';
 import { NextBoot } from '../health/next-boot.ts';
 import { ProxyLoads } from '../health/proxy-loads.ts';
+import { whyNotUpdated } from '../migrations/runner.ts';
 import { isPgBouncerOn } from '../pgbouncer/connection.ts';
 import type { Machine } from '../settings.ts';
 import { stampOf } from '../system/file-stamp.ts';

@@ -10,9 +10,9 @@ import {
 } from '../../protocol/machine-services.ts';
 import type { Cluster } from '../cluster.ts';
 import { haproxyProcesses } from '../haproxy/restart.ts';
-import { whyNotUpdated } from '../haproxy/rules-duty.ts';
 import { runsPresentRules } from '../haproxy/socket.ts';
 import { type Layout, localAddress } from '../layout.ts';
+import { whyNotUpdated } from '../migrations/runner.ts';
 import type { Machine } from '../settings.ts';
 import { isListening } from '../system/own-address.ts';
 import { daemonRecord, etcdProcesses, processesOf } from '../system/processes.ts';

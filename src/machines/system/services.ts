@@ -1,7 +1,6 @@
 /** The services of a machine, as command lines and as systemd units. */
 import { join } from 'node:path';
 import { packageFile } from '../../base/assets.ts';
-import type { Layout } from '../layout.ts';
 import type { Machine } from '../settings.ts';
 import { findProgram } from './programs.ts';
 
@@ -20,7 +19,7 @@ export interface RestartRule {
 }
 
 /** etcd exits when its member is removed, and may return as a learner. The launcher takes PgBouncer's place while that is turned off. */
-const LAUNCHER: RestartRule = {
+export const LAUNCHER: RestartRule = {
   when: 'always',
   success: OUT_OF_SERVICE_STATUS,
   thenRestart: false,
@@ -35,7 +34,7 @@ const RESTART_RULES = {
   'tenure-pgbouncer': LAUNCHER,
 } as const satisfies Record<string, RestartRule>;
 
-function restartLines({ when, success, thenRestart }: RestartRule): string {
+export function restartLines({ when, success, thenRestart }: RestartRule): string {
   return [
     `Restart=${when}`,
     ...(thenRestart === undefined
@@ -45,7 +44,7 @@ function restartLines({ when, success, thenRestart }: RestartRule): string {
   ].join('\n');
 }
 
-const quoted = (word: string): string => (/\s/.test(word) ? `"${word}"` : word);
+export const quoted = (word: string): string => (/\s/.test(word) ? `"${word}"` : word);
 
 export interface Service {
   readonly unit: string;
@@ -151,15 +150,4 @@ ${unlessRemoved}
     machine,
     ...(witness ? [] : [daemon, haproxy, pgbouncer]),
   ];
-}
-
-/** Brings PgBouncer's unit of an earlier release up to date. A command that the operator has changed stays. */
-export function withLauncher(unit: string, { pgbouncer }: Layout): string {
-  // SIGQUIT kills PgBouncer uncleanly before 1.23.
-  const text = unit.replace(/^KillSignal=SIGQUIT$/m, () => 'ExecStop=-/bin/kill -INT $MAINPID');
-  const former = `\nExecStart=${findProgram('pgbouncer')} ${pgbouncer}\n`;
-  if (!text.includes(former)) return text;
-  return text
-    .replace(former, () => `\nExecStart=${quoted(shipped('bin/tenure-pgbouncer'))} ${pgbouncer}\n`)
-    .replace(/^Restart=on-failure$/m, restartLines(LAUNCHER));
 }

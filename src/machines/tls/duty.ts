@@ -1,9 +1,6 @@
 /** Keeps the certificate of PostgreSQL and PgBouncer valid for every database machine and for `tenure.dns_names`. */
 import { accessListOf } from '../../config/access.ts';
 import type { Duty, DutyContext } from '../duty.ts';
-import type { Layout } from '../layout.ts';
-import { readAssignments, replaceAssignments } from '../pgbouncer/ini.ts';
-import { editYaml, readDocument } from '../settings.ts';
 import { OnChange } from '../system/on-change.ts';
 import {
   ensureServerCertificate,
@@ -38,31 +35,7 @@ export function serverCertificateDuty(context: DutyContext): Duty {
               : `issued ${layout.serverCert} for ${(await serverNames(machine)).join(', ')}`,
           );
         }
-        if (await migratePostgres(layout)) context.requestReload();
-        if (await migratePgBouncer(layout)) context.requestReload();
       });
     },
   };
-}
-
-/** An earlier release configured machine.crt. A certificate of the operator's own stays. */
-async function migratePostgres({ tenure, cert, serverCert }: Layout): Promise<boolean> {
-  const config = await readDocument(tenure);
-  if (config?.getIn(['postgresql', 'parameters', 'ssl_cert_file']) !== cert) return false;
-  return await editYaml(tenure, {
-    'postgresql.parameters.ssl_cert_file': serverCert,
-    'postgresql.parameters.ssl_key_file': serverCert,
-  });
-}
-
-async function migratePgBouncer({ pgbouncer, cert, serverCert }: Layout): Promise<boolean> {
-  const settings = await readAssignments(pgbouncer);
-  const certificate = settings.get('client_tls_cert_file');
-  const key = settings.get('client_tls_key_file');
-  if (certificate?.value !== cert || key === undefined) return false;
-  await replaceAssignments([
-    { ...certificate, by: `client_tls_cert_file = ${serverCert}` },
-    { ...key, by: `client_tls_key_file = ${serverCert}` },
-  ]);
-  return true;
 }

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer as createHttpsServer } from 'node:https';
 import { connect, createServer } from 'node:net';
-import { dirname, join } from 'node:path';
+import { dirname } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { Cluster, Snapshot } from '../../../src/machines/cluster.ts';
@@ -13,19 +13,21 @@ import { loadIntoHaproxy } from '../../../src/machines/haproxy/certificates.ts';
 import { haproxyClientsText } from '../../../src/machines/haproxy/clients.ts';
 import { haproxyConfig, haproxyScript } from '../../../src/machines/haproxy/config.ts';
 import { reloadHaproxy } from '../../../src/machines/haproxy/restart.ts';
-import { haproxyRulesDuty, whyNotUpdated } from '../../../src/machines/haproxy/rules-duty.ts';
 import { updateHaproxy } from '../../../src/machines/haproxy/servers.ts';
 import { runsPresentRules, runsWithoutLua } from '../../../src/machines/haproxy/socket.ts';
-import { DEFAULT_PORTS, layoutOf } from '../../../src/machines/layout.ts';
+import { layoutOf } from '../../../src/machines/layout.ts';
+import { migrationsDuty, whyNotUpdated } from '../../../src/machines/migrations/runner.ts';
 import { hasEarlierRules } from '../../../src/machines/service/running.ts';
 import type { Machine } from '../../../src/machines/settings.ts';
+import { ADDRESS, storedText, WITH_MACHINES } from '../../formats/fixtures.ts';
 import { Authority } from '../../support/lab/certificates.ts';
 import { HAPROXY_PROGRAMS } from '../../support/lab/haproxy.ts';
 import { Lab } from '../../support/lab/index.ts';
+import { PORTS } from '../site.ts';
 
 vi.setConfig({ testTimeout: 90_000 });
 
-const CONFLICT = 'tcp-request content accept if LOCALHOST';
+const CONFLICT = 'lua-load /etc/own.lua';
 const SOON = { timeout: 20_000 };
 /** An unpacked program runs through a loader, and cannot execute itself again. */
 const canReload = (program: string): boolean => program === HAPROXY_PROGRAMS[0];
@@ -39,8 +41,8 @@ async function createSite(program: string) {
   onTestFinished(() => void vi.unstubAllEnvs());
   const layout = layoutOf(lab.path('db1'));
   const subnet = `127.9.${randomInt(250)}`;
-  const ports = { ...DEFAULT_PORTS, rest: await lab.port(), postgres: await lab.port() };
-  const machine = { address: `${subnet}.1`, layout, ports } as Machine;
+  const ports = { ...PORTS, rest: await lab.port(), postgres: await lab.port() };
+  const machine = { address: `${subnet}.1`, layout, ports, cluster: {} } as Machine;
   for (const folder of [layout.tls, layout.lib]) mkdirSync(folder, { recursive: true });
   const authority = new Authority(lab.path('tls'));
   const { certfile, keyfile } = authority.issue('api');
@@ -88,23 +90,24 @@ async function createSite(program: string) {
 }
 
 describe.each(HAPROXY_PROGRAMS)('%s', (program) => {
-  it.each(['earlier-haproxy.cfg', 'haproxy-0.3.0.cfg', 'haproxy-rules-2.cfg', 'haproxy-0.4.0.cfg'])(
-    '%s routes before and after its update, and stays as it is if it conflicts or is invalid',
-    async (name) => {
+  it.each(WITH_MACHINES)(
+    'the file of %s routes before and after its update, and stays as it is if it conflicts or is invalid',
+    async (release) => {
       const { machine, start, expectToFollowThePrimary } = await createSite(program);
       const { layout } = machine;
       const read = (suffix = '') => readFileSync(layout.haproxy + suffix, 'utf8');
       writeFileSync(layout.haproxyScript, await haproxyScript());
       const haproxy = await start(
-        readFileSync(join(import.meta.dirname, name), 'utf8')
-          .replaceAll(/\/(etc|var\/lib)\/tenure/g, (path) => join(layout.root, path))
-          .replaceAll(/\*|127\.0\.0\.1/g, machine.address),
+        storedText(release, 'etc/tenure/haproxy.cfg', layout.root).replaceAll(
+          ADDRESS,
+          machine.address,
+        ),
       );
       const earlier = read();
       await expectToFollowThePrimary();
 
       const lines: string[] = [];
-      const duty = haproxyRulesDuty({
+      const duty = migrationsDuty({
         cluster: () => ({ machine }) as Cluster,
         log: (line: string): void => void lines.push(line),
       } as DutyContext);
@@ -113,7 +116,9 @@ describe.each(HAPROXY_PROGRAMS)('%s', (program) => {
         await duty.follow({} as Snapshot);
         await duty.follow({} as Snapshot);
       };
-      const conflicting = earlier.replace('listen replicas', `$&\n    ${CONFLICT}`);
+      const conflicting = earlier
+        .replace(/^ *lua-load .*\n/m, '')
+        .replace(/^global$/m, `$&\n    ${CONFLICT}`);
       await followTwice(conflicting);
       expect(read()).toBe(conflicting);
       expect(await hasEarlierRules(machine)).toBe(false);

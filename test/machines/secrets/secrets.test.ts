@@ -59,13 +59,12 @@ function site() {
   return { etcd, db1: machine(), db2: machine() };
 }
 
-it("writes private files, and names their directory in an earlier release's main.yml", async () => {
+it('writes private files, and encrypts their values in etcd', async () => {
   const { etcd, db1, db2 } = site();
   await db1.set({ hook: 'hunter2' });
   expect(await db2.round()).toEqual({ hook: 'hunter2' });
   expect(atob(JSON.parse(String(etcd.value)).data)).not.toMatch(/hook|hunter2/);
   expect(statSync(join(db2.layout.secrets, 'hook')).mode & 0o777).toBe(0o600);
-  expect(readFileSync(db2.layout.tenure, 'utf8')).toMatch(/^# edited.*secrets_dir: /s);
 });
 
 it.each([

@@ -3,9 +3,10 @@ import { mkdir, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { exists, readIfThere, writeAtomically, writeIfChanged } from '../../../base/files.ts';
 import type { Layout } from '../../../machines/layout.ts';
+import { withLauncher } from '../../../machines/migrations/pgbouncer-unit.ts';
 import { JOURNAL_UNITS } from '../../../machines/system/journal.ts';
 import { output } from '../../../machines/system/programs.ts';
-import { servicesOf, withLauncher } from '../../../machines/system/services.ts';
+import { servicesOf } from '../../../machines/system/services.ts';
 
 const PGBOUNCER = 'tenure-pgbouncer';
 

@@ -150,9 +150,7 @@ function haproxyLines(mode: Mode, { machines }: Facts): string[] {
     report !== 'off' && 'id' in report && report.reloadsHaproxy ? name : [],
   );
   if (mode === 'passwords' || names.length === 0) return [];
-  return [
-    `Reloads HAProxy on ${names.join(', ')}, which closes its sessions. Later rotations do not.`,
-  ];
+  return [`Reloads HAProxy on ${names.join(', ')}, which closes its sessions.`];
 }
 
 /** The machines that have missed a change of the CA, or will miss this one. */

@@ -12,7 +12,7 @@ import { recordSetup } from '../../../machines/system/runit.ts';
 
 const progressSchema = z.object({ finished: z.boolean() });
 
-/** `leave` sets this directory's files aside in every release. */
+/** `leave` sets this directory's files aside. */
 const progressFile = ({ lib }: Layout): string => join(lib, 'setup.json');
 
 /** Comes before machine.yml is written. */
@@ -37,7 +37,7 @@ export async function isFinished(machine: Machine, container: boolean): Promise<
   return await hasServed(machine);
 }
 
-/** Releases up to 0.5.0 recorded no progress, so their set-up is judged by what the services have left behind. */
+/** A set-up without a record of its progress is judged by what the services have left behind. */
 async function hasServed({ layout, witness, first, peers }: Machine): Promise<boolean> {
   if (witness) return (await entriesOf(layout.etcdData)).length > 0;
   if (formerManages(layout)) return false;
