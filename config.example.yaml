@@ -88,6 +88,7 @@ bootstrap:
         max_replication_slots: 10
         # pg_rewind needs this, or data checksums.
         wal_log_hints: on
+        log_lock_waits: on
   initdb:
     - encoding: UTF8
   # Runs once on the new primary, with a connection string as its last argument.

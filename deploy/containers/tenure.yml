@@ -25,6 +25,7 @@ bootstrap:
       parameters:
         max_connections: 100
         wal_log_hints: on
+        log_lock_waits: on
         # The sessions of a lost proxy or client end after a minute, which frees their locks.
         tcp_keepalives_idle: 30
         tcp_keepalives_interval: 10

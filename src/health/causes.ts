@@ -2,6 +2,7 @@
 import { slotName } from '../core/model/names.ts';
 import { SERVICE_UNITS } from '../protocol/machine-services.ts';
 import { kindOf } from './checks/index.ts';
+import { followsFromLockQueue, LOCK_QUEUE } from './checks/lock-queues.ts';
 import { followsFromLogins, LOGIN_FAILED } from './checks/logins.ts';
 import { type Facts, type Finding, hostIn, statusOf, step } from './facts.ts';
 import { byKey } from './identity.ts';
@@ -78,6 +79,7 @@ const CONSEQUENCES: Readonly<Record<string, Follows>> = {
   'failover.single-copy': lacksStandby,
   [ISOLATED]: followsFromIsolation,
   'certificates.locked-out': followsFromIsolation,
+  [LOCK_QUEUE]: followsFromLockQueue,
   [LOGIN_FAILED]: followsFromLogins,
   'hba.replication-rejected': followsFromLogins,
   // These name what holds the connections.

@@ -71,13 +71,15 @@ export class LocalReport {
       this.#sources.disks?.read(reserve),
     ]);
     const { sql, ...fields } = queried ? this.#server(queried) : withoutServer(notRunning(state));
-    const { limits, noConnection } = queried?.result ?? {};
+    const { limits, lockQueues, noConnection } = queried?.result ?? {};
     const failedLogin = this.#sources.failedLogin?.();
     const snapshot = status.snapshot();
     const postgres = snapshot.postgres && { ...snapshot.postgres, sql };
     const monitor: MonitorFields = {
       ...fields,
-      ...(disks && { resources: { disks, reserve, limits, noConnection, failedLogin } }),
+      ...(disks && {
+        resources: { disks, reserve, limits, lockQueues, noConnection, failedLogin },
+      }),
       ...activity(),
     };
     return { ...patroniBody({ ...snapshot, postgres }), monitor };

@@ -2,6 +2,7 @@
 import { z } from 'zod';
 import type { Known } from '../core/model/known.ts';
 import { reserveStatus } from './disk-reserve.ts';
+import { lockQueue } from './lock-queues.ts';
 import type { Parsed } from './parsed.ts';
 import { failedLogin } from './refusals.ts';
 
@@ -60,6 +61,22 @@ const disk = () =>
 
 export const disks = () => known(z.array(disk()));
 
+const unwritableDatabase = () =>
+  z.object({
+    name: z.string(),
+    /** The last three say where default_transaction_read_only is on. `default`: ALTER DATABASE or ALTER ROLE has set it. */
+    cause: z.enum([
+      'no-connections',
+      'connection-limit',
+      'default',
+      'alter-system',
+      'configuration',
+    ]),
+    /** With `default`, the role that it is set for, and whether it is set for this database only. Null: all roles. */
+    role: z.string().nullable(),
+    forDatabase: z.boolean(),
+  });
+
 export const limits = () =>
   z.object({
     superuser: z.string(),
@@ -81,6 +98,16 @@ export const limits = () =>
     prepared: z
       .array(z.object({ name: z.string(), database: z.string(), openSeconds: z.number() }))
       .optional(),
+    /** The databases that are closed or read-only for their owners. Null: there is none. Earlier releases omit it. */
+    unwritable: z
+      .object({
+        /** The first ten. */
+        databases: z.array(unwritableDatabase()),
+        count: z.int(),
+        /** The number of databases that do accept writes, apart from `postgres`. */
+        others: z.int(),
+      })
+      .nullish(),
     /** What keeps VACUUM from freezing rows, oldest first. */
     horizons: z.array(
       z.object({
@@ -101,6 +128,8 @@ export const resources = () =>
     disks: disks(),
     reserve: reserveStatus().optional(),
     limits: limits().optional(),
+    /** The five that have lasted longest, from 2 s on. Only a primary reports them. */
+    lockQueues: known(z.array(lockQueue()).readonly()).optional(),
     /** Present while even a superuser gets no connection. `pids`: a few sessions, preferably idle ones. */
     noConnection: z.object({ pids: z.array(z.int().positive()) }).optional(),
     /** Present while the latest one has failed. */
@@ -110,6 +139,7 @@ export const resources = () =>
 export type SpaceHolder = Parsed<typeof holder>;
 export type Disk = Parsed<typeof disk>;
 export type Limits = Parsed<typeof limits>;
+export type UnwritableDatabase = Parsed<typeof unwritableDatabase>;
 export type Resources = Parsed<typeof resources>;
 
 export function sizeText(bytes: number): string {

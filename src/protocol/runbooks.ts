@@ -14,6 +14,8 @@ export const RUNBOOKS: Readonly<Record<string, readonly string[]>> = {
     'failover.no-daemon',
     'failover.no-leader',
     'failover.no-primary',
+    'transactions.lock-queue',
+    'transactions.unwritable',
   ],
   'docs/incidents/clients-cannot-connect.md': [
     'connections.near-limit',

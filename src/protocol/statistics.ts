@@ -6,7 +6,7 @@ import type { statistics } from './status-schemas.ts';
 export type Statistics = Parsed<typeof statistics>;
 export type SenderStatistics = Statistics['senders'][number];
 
-export type StatisticsResult = Pick<Resources, 'limits' | 'noConnection'> &
+export type StatisticsResult = Pick<Resources, 'limits' | 'lockQueues' | 'noConnection'> &
   (
     | { readonly known: true; readonly value: Statistics }
     /** `serving`: the failure affects only monitoring, as a slow login or a full max_connections does. */

@@ -44,6 +44,7 @@ export const TYPED: Readonly<Record<string, readonly string[]>> = {
   'test/health/refused-logins.ts': ids('hba.login-failed'),
   'test/health/resources.real.test.ts': ids(`
     connections.near-limit disk.space failover.paused slots.lost wraparound.multixact wraparound.xid`),
+  'test/health/transactions.real.test.ts': ids('transactions.lock-queue transactions.unwritable'),
   'test/machines/sites/roles.real.test.ts': ids('sites.drill'),
   'test/machines/sites/sites.real.test.ts': ids(`
     sites.link-stalled sites.needs-rejoin sites.no-primary`),

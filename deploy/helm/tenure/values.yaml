@@ -45,6 +45,7 @@ config:
           tcp_keepalives_idle: 30
           tcp_keepalives_interval: 10
           tcp_keepalives_count: 3
+          log_lock_waits: 'on'
     # Creates the role and database app. APPLICATION_USER and APPLICATION_DB in extraEnv choose other names.
     # It also applies POSTGRES_* variables and /docker-entrypoint-initdb.d (docs/guide/postgres-image.md).
     post_bootstrap: env APPLICATION_PASSWORD_FILE=/etc/passwords/application /usr/lib/tenure/containers/initdb.sh sidecar

@@ -17,7 +17,6 @@ import { checkFiles, FILES_FINDINGS } from './files.ts';
 import { checkHba, HBA_FINDINGS } from './hba.ts';
 import { checkNotifications, hasNotifications, NOTIFICATIONS_FINDINGS } from './notifications.ts';
 import { checkPoolers, hasPoolers, POOLERS_FINDINGS } from './poolers.ts';
-import { checkPreparedTransactions, TRANSACTIONS_FINDINGS } from './prepared-transactions.ts';
 import { checkRewind, REWIND_FINDINGS } from './rewind.ts';
 import { checkServices, SERVICES_FINDINGS } from './services.ts';
 import { checkSettings, SETTINGS_FINDINGS } from './settings.ts';
@@ -25,6 +24,7 @@ import { checkSites, hasSiteFacts, SITES_FINDINGS } from './sites.ts';
 import { checkSlots, SLOTS_FINDINGS } from './slots.ts';
 import { checkSoftware, SOFTWARE_FINDINGS } from './software.ts';
 import { checkTiming, TIMING_FINDINGS } from './timing.ts';
+import { checkTransactions, TRANSACTIONS_FINDINGS } from './transactions.ts';
 import { checkWraparound, WRAPAROUND_FINDINGS } from './wraparound.ts';
 
 interface Check {
@@ -50,7 +50,7 @@ export const CHECKS: Readonly<Record<string, Check>> = {
   disk: { run: checkDisks, finds: DISK_FINDINGS },
   files: { run: checkFiles, finds: FILES_FINDINGS },
   wraparound: { run: checkWraparound, finds: WRAPAROUND_FINDINGS },
-  transactions: { run: checkPreparedTransactions, finds: TRANSACTIONS_FINDINGS },
+  transactions: { run: checkTransactions, finds: TRANSACTIONS_FINDINGS },
   connections: { run: checkConnections, finds: CONNECTIONS_FINDINGS },
   backup: {
     run: checkBackup,

@@ -3,12 +3,7 @@
 import { durationText } from '../../base/time-left.ts';
 import { scaled } from '../../base/time-scale.ts';
 import { type Facts, need, type Results, type Step, step } from '../facts.ts';
-import type { FindingKinds } from '../finding-kind.ts';
 import { literal, psql } from '../remedies.ts';
-
-export const TRANSACTIONS_FINDINGS: FindingKinds = {
-  'transactions.prepared': { cluster: true },
-};
 
 /** A transaction manager normally takes milliseconds. */
 const OPEN_SECONDS = scaled(60_000) / 1000;

@@ -156,6 +156,7 @@ function bootstrapSection(machine: Machine, passwords: Passwords, adopted?: Adop
           tcp_keepalives_idle: 30,
           tcp_keepalives_interval: 10,
           tcp_keepalives_count: 3,
+          log_lock_waits: 'on',
           ...parameters,
           wal_log_hints: 'on',
         },

@@ -3,6 +3,7 @@ import { processTitle } from '../../base/proc.ts';
 import type { Parts } from '../parts.ts';
 import { Children } from '../process/children.ts';
 import { ACTIVITY, SLOTS } from '../sql/lock-free-views.ts';
+import { UNWRITABLE_SQL } from './unwritable-databases.ts';
 
 const MOST_PIDS = 3;
 
@@ -36,6 +37,7 @@ SELECT json_build_object(
   'prepared', (SELECT coalesce(json_agg(p), '[]') FROM (
     SELECT gid AS name, datname AS database, round(extract(epoch FROM clock_timestamp() - prepared)) AS "openSeconds"
     FROM pg_prepared_xact() JOIN pg_database d ON d.oid = dbid ORDER BY prepared LIMIT 10) p),
+  'unwritable', ${UNWRITABLE_SQL},
   'horizons', (SELECT coalesce(json_agg(h), '[]') FROM (
     SELECT kind, coalesce(name, '') AS name, pid, datname AS database, age,
       round(extract(epoch FROM clock_timestamp() - since)) AS "openSeconds"

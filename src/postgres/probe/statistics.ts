@@ -6,12 +6,13 @@ import { within } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import type { Limits } from '../../protocol/resources.ts';
 import type { Statistics, StatisticsResult } from '../../protocol/statistics.ts';
+import { LockWatch, SUSPECTS_LOCK_QUEUE } from '../locks/watch.ts';
 import type { Parts } from '../parts.ts';
 import { LoginPending, PostgresError } from '../postgres.ts';
 import { REPLAY_BLOCKED } from '../replication/conflicts.ts';
 import { DiskWatch } from '../space/disk-watch.ts';
 import { memberDisks } from '../space/holders.ts';
-import { localSession } from '../sql/local-session.ts';
+import { localSession, withOwnSession } from '../sql/local-session.ts';
 import { ACTIVITY, SENDERS, SLOTS } from '../sql/lock-free-views.ts';
 import { type Row, readiness, sqlState } from '../sql/session.ts';
 import { SessionPool } from '../sql/session-pool.ts';
@@ -44,7 +45,7 @@ const ARCHIVER_STUCK = `clock_timestamp() - greatest(last_archived_time, pg_post
 
 const STATISTICS_SQL = `WITH
   activity AS MATERIALIZED (
-    SELECT pid, state, backend_type, backend_start, xact_start, application_name, wait_event, query_start
+    SELECT pid, state, backend_type, backend_start, xact_start, application_name, wait_event_type, wait_event, query_start
     FROM ${ACTIVITY}),
   clients AS (SELECT * FROM activity
     WHERE backend_type = 'client backend' AND application_name <> 'Tenure'),
@@ -97,7 +98,8 @@ SELECT json_build_object(
       'pendingFiles', files, 'lastArchivedWal', last_archived_wal,
       'lastArchivedAt', ${iso('last_archived_time')}, 'lastFailedWal', last_failed_wal)
     FROM pg_stat_archiver)
-)::text AS tenure_statistics, current_setting('superuser_reserved_connections') AS reserved
+)::text AS tenure_statistics, current_setting('superuser_reserved_connections') AS reserved,
+  (${SUSPECTS_LOCK_QUEUE})::text AS suspects_lock_queue
 FROM server, backlog`.replace(/\s+/g, ' ');
 
 /** The failures of the shared catalogs are counted under 0. */
@@ -109,6 +111,7 @@ export class StatisticsReader {
   readonly #parts: Parts;
   readonly #pool: SessionPool;
   readonly #archiveProblems: () => string[];
+  readonly #locks: LockWatch;
   #disk: Promise<Statistics['walDisk']> | null = null;
   #lastLimits: { readonly at: number; readonly value: Limits } | null = null;
   #limitsPausedUntil = 0;
@@ -119,6 +122,15 @@ export class StatisticsReader {
     this.#parts = parts;
     this.#pool = new SessionPool(parts.clock);
     this.disks = new DiskWatch(parts.clock, memberDisks(parts));
+    this.#locks = new LockWatch({
+      clock: parts.clock,
+      query: (sql) => this.#query(sql),
+      queryIn: (database, sql) => {
+        // A lock on a catalog blocks the login too.
+        const wait = { patienceMs: TIMEOUT_MS };
+        return withOwnSession(parts, SETTINGS, (own) => own.query(sql, TIMEOUT_MS, wait), database);
+      },
+    });
   }
 
   /** Takes about two seconds at most. Never rejects. */
@@ -131,11 +143,14 @@ export class StatisticsReader {
         walDisk,
         archiveProblems: this.#archiveProblems(),
       };
+      const lockQueues = value.inRecovery
+        ? undefined
+        : await this.#locks.read(row?.suspects_lock_queue === 'true');
       const limits = await this.#limits();
       const { used, max } = value.connections;
       // A promotion, pg_rewind and the DBA need the reserved connections.
       if (used > max - Number(row?.reserved)) this.#pool.close();
-      return { known: true, value, limits };
+      return { known: true, value, limits, lockQueues };
     } catch (error) {
       const serving = error instanceof LoginPending || readiness(error) === 'accepting';
       const noConnection =
@@ -148,7 +163,6 @@ export class StatisticsReader {
 
   /** When PostgreSQL last counted a checksum failure. Null: it has not since its statistics were reset. @throws Error */
   async lastChecksumFailure(): Promise<string | null> {
-    if (this.#closed) throw new PostgresError('the daemon is stopping');
     const [row] = await this.#query(CHECKSUM_FAILURE_SQL);
     return row?.at ?? null;
   }
@@ -158,8 +172,9 @@ export class StatisticsReader {
     this.#pool.close();
   }
 
-  #query(sql: string): Promise<Row[]> {
-    return this.#pool.use(
+  async #query(sql: string): Promise<Row[]> {
+    if (this.#closed) throw new PostgresError('the daemon is stopping');
+    return await this.#pool.use(
       'statistics',
       () => localSession(this.#parts, () => undefined, SETTINGS),
       TIMEOUT_MS,
