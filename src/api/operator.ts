@@ -25,6 +25,7 @@ import type { PublicKeys } from '../protocol/public-keys.ts';
 import type { RestoreCheck, RestoreCheckRequest } from '../protocol/restore.ts';
 import type { ScanService } from '../protocol/scan.ts';
 import type { CheckRequest, UpgradeCheck } from '../protocol/upgrade.ts';
+import type { ActionLog } from '../status/actions.ts';
 import type { Snapshot } from '../status/status.ts';
 import type { LoginKey } from '../store/login-key.ts';
 import type { Store } from '../store/store.ts';
@@ -118,6 +119,8 @@ export interface Operator {
   /** For requests that are forwarded to another member. */
   readonly peerTls?: () => PeerTls;
   readonly requests: RequestDesk;
+  /** Receives the results that the cluster status shows. */
+  readonly actions?: Pick<ActionLog, 'begin'>;
   readonly snapshot: () => Snapshot;
   /** Calls `listener` whenever etcd or this member may have changed. Returns a function that unsubscribes. */
   readonly onChange: (listener: () => void) => () => void;

@@ -184,6 +184,9 @@ export function jobName({
   cause,
 }: Pick<JobState, 'kind' | 'detail' | 'cause'>): string {
   if (cause === 'lost its way') return `${kind} ${detail.replace(cause, 'recovery is stuck')}`;
+  // The detail is the source. Without the preposition, it would read as the member whose data are replaced.
+  if (kind === 'clone' || kind === 'reinitialize' || kind === 'rewind')
+    return `${kind} from ${detail}`;
   return detail === '' ? kind : `${kind} ${detail}`;
 }
 

@@ -2,6 +2,7 @@
 import { pollUntil } from '../base/wait.ts';
 import { isPaused } from '../core/model/cluster.ts';
 import type { ClusterView } from '../core/model/model.ts';
+import { membersNotFollowingPause } from '../core/operations/pause-result.ts';
 import { CtlError } from '../procedures/errors.ts';
 import type { Done, Session } from '../procedures/session.ts';
 import { outcomeOfWrite } from '../store/unconfirmed-write.ts';
@@ -44,7 +45,6 @@ export async function setPause(session: Session, paused: boolean, wait: boolean)
   throw new CtlError('Can not find accessible cluster member');
 }
 
-/** Each member publishes the pause in its key within loop_wait. */
 async function untilRecognised(
   { clock, store, terminal }: Session,
   paused: boolean,
@@ -56,10 +56,7 @@ async function untilRecognised(
   const loopWait = configured || DEFAULT_LOOP_WAIT_S;
   const readLate = async (): Promise<string[]> => {
     // The change is already stored, so a failed read does not fail the command.
-    const { members } = await store.read().catch(() => before);
-    return members
-      .filter(({ apiUrl, pause }) => apiUrl !== null && pause !== paused)
-      .map(({ name }) => name);
+    return membersNotFollowingPause(await store.read().catch(() => before), paused);
   };
   const times = { everyMs: POLL_MS, limitMs: (loopWait + 1) * 1000 };
   const late = await pollUntil(clock, times, readLate, (names) => names.length === 0);

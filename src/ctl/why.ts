@@ -151,6 +151,7 @@ function summary({ caveat }: MemberList, status: ClusterStatus | null): string[]
   const warnings = [
     ...verdictLines(verdict),
     ...problems.map((problem) => `Warning: ${problem}`),
+    ...actionLines(status),
     ...discardedLines(status),
   ];
   if (status === null) return warnings;
@@ -164,6 +165,15 @@ function summary({ caveat }: MemberList, status: ClusterStatus | null): string[]
     ...takeoverLine(status),
     ...machineLossLine(status),
   ];
+}
+
+const ACTION_LABELS = { running: 'In progress', failed: 'Failed', unknown: 'Unknown' } as const;
+
+/** An action that has succeeded explains nothing about the present state. */
+function actionLines(status: ClusterStatus | null): string[] {
+  return (status?.actions ?? []).flatMap(({ result, startedAt, text }) =>
+    result === 'succeeded' ? [] : `${ACTION_LABELS[result]} (began at ${startedAt}): ${text}`,
+  );
 }
 
 function discardedLines(status: ClusterStatus | null): string[] {

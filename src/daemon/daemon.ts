@@ -619,6 +619,7 @@ export class Daemon {
       activity: () => ({
         job: status.jobProgress(),
         decisions: status.recentDecisions(),
+        actions: this.#runtime.actions.list(),
         notifications: this.#notifications.receivers(),
         discarded: this.#postgres.discarded.list(),
       }),
@@ -675,6 +676,7 @@ export class Daemon {
       peers: this.#peers,
       peerTls: () => this.#credentials.access.peers.tls,
       requests: this.#runtime.requests,
+      actions: this.#runtime.actions,
       snapshot: () => this.#runtime.status.snapshot(),
       onChange: (listener) => this.#runtime.status.onChange(listener),
       hint: (why) => this.#runtime.hint(why),

@@ -26,6 +26,7 @@ import type { Peers } from '../peers/peers.ts';
 import { noScripts, type Scripts } from '../postgres/exec/scripts.ts';
 import type { Postgres } from '../postgres/postgres.ts';
 import type { DecisionLog, NodeState } from '../state/state.ts';
+import { ActionLog } from '../status/actions.ts';
 import { type Identity, Status } from '../status/status.ts';
 import type { Store } from '../store/store.ts';
 import { Act } from './act/act.ts';
@@ -38,6 +39,7 @@ import { type FailoverHistory, failoverHistory } from './failovers/list.ts';
 import { FailoverRecorder, type FailoverStorage } from './failovers/recorder.ts';
 import { Failsafe } from './failsafe/failsafe.ts';
 import { Fencing } from './fencing.ts';
+import { JobActions } from './job-actions.ts';
 import { LeaseKeeper } from './lease/renewal.ts';
 import { jobFields } from './log-fields.ts';
 import { type Exit, Loop, type LoopOptions } from './loop.ts';
@@ -92,9 +94,11 @@ export type BeforeCycle = (
 export class Runtime {
   readonly status: Status;
   readonly requests: Requests;
+  readonly actions: ActionLog;
   readonly failsafe: Failsafe;
   readonly #options: RuntimeOptions;
   readonly #jobs: Jobs;
+  readonly #jobActions: JobActions;
   readonly #lease: LeaseKeeper;
   readonly #fence: Fence;
   readonly #fencing: Fencing;
@@ -119,10 +123,13 @@ export class Runtime {
     this.#measures = options.measures ?? new Measures();
     this.requests = new Requests((why) => this.hint(why));
     const onEnd = (job: JobState): void => this.#jobEnded(job);
-    this.#jobs = new Jobs(clock, onEnd, () => {
+    const onStopping = (): void => {
       this.status.changed();
       this.hint('PostgreSQL is being stopped');
-    });
+    };
+    this.actions = new ActionLog(identity.name, clock, options.mask);
+    this.#jobActions = new JobActions(identity.name, this.actions);
+    this.#jobs = new Jobs(clock, onEnd, onStopping, (job) => this.#jobActions.began(job));
     this.#lease = new LeaseKeeper({
       store,
       clock,
@@ -297,6 +304,7 @@ export class Runtime {
   #jobEnded(job: JobState): void {
     const ok = job.outcome?.ok !== false;
     this.#measures.jobFinished(job);
+    this.#jobActions.ended(job);
     this.#options.log(
       ok ? 'info' : 'warning',
       `${jobName(job)}: ${loggedOutcome(job)}`,
@@ -394,6 +402,7 @@ export class Runtime {
         decided: (observation, decision) => {
           this.#callbacks.decided(observation, decision);
           this.#recorder?.decided(observation, decision);
+          this.#jobActions.observed(observation);
         },
         cycleEnded: () => this.#recorder?.cycleEnded(),
       },

@@ -51,6 +51,8 @@ const CONSEQUENCES: Readonly<Record<string, Follows>> = {
     id === 'etcd.unreachable' && hostIn(subject) === voterHost(facts, cause.subject),
   'etcd.no-quorum': (_facts, _cause, { id, subject }) =>
     id === 'etcd.voter-down' || (id === 'etcd.unreachable' && subject !== undefined),
+  'failover.commits-wait': (_facts, { member }, finding) =>
+    finding.id === 'failover.replay-paused' && finding.member === member,
   'etcd.slow-disk': (_facts, _cause, { id }) => id === 'etcd.slow',
   'services.stopped': (facts, { member, subject: unit }, finding) => {
     const { id, subject } = finding;

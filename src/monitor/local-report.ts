@@ -35,7 +35,10 @@ export interface LocalSources {
     forgetGrowth(): void;
   };
   readonly patroniBody: (snapshot: Snapshot) => Body;
-  readonly activity: () => Pick<MonitorFields, 'job' | 'decisions' | 'notifications' | 'discarded'>;
+  readonly activity: () => Pick<
+    MonitorFields,
+    'job' | 'decisions' | 'actions' | 'notifications' | 'discarded'
+  >;
 }
 
 export class LocalReport {

@@ -3,9 +3,11 @@
 import type { AgreedClock } from '../base/agreed-clock.ts';
 import type { Credentials, PeerTls } from '../base/net/http.ts';
 import type { ClusterView } from '../core/model/model.ts';
+import type { Action } from '../protocol/actions.ts';
 import type { ClusterStatus } from '../protocol/cluster-status.ts';
 import type { PeerChecks } from '../protocol/health-schemas.ts';
 import type { Snapshot } from '../status/status.ts';
+import { mergeActions } from './actions.ts';
 import { buildStatus, readsEtcd } from './build.ts';
 import { type Collected, primaryOf, sampledAt } from './collected.ts';
 import { LeaseExpiry, type LeaseRemaining } from './lease-expiry.ts';
@@ -46,6 +48,7 @@ export class Monitor {
   #primaryChangedAt: number | null = null;
   #walTimes: WalTimes = [];
   #previous: Collected['previous'] = null;
+  #actions: Action[] = [];
 
   constructor(options: MonitorOptions) {
     const { clock, status } = options;
@@ -149,7 +152,14 @@ export class Monitor {
     this.#previous = { at, members: status.members };
     const backup = this.#options.backup?.();
     const wrongClocks = this.#options.clocks?.wrongClocks(snapshot.name) ?? [];
-    return { ...status, ...(backup && { backup }), ...(wrongClocks.length > 0 && { wrongClocks }) };
+    const reported = members.flatMap(({ report }) => report?.actions ?? []);
+    this.#actions = mergeActions(reported, this.#actions, Date.parse(status.collectedAt));
+    return {
+      ...status,
+      ...(backup && { backup }),
+      ...(wrongClocks.length > 0 && { wrongClocks }),
+      ...(this.#actions.length > 0 && { actions: this.#actions }),
+    };
   }
 
   async #refreshLease(): Promise<void> {

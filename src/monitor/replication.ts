@@ -30,6 +30,7 @@ export function replicationOf(collected: Collected, member: CollectedMember): Re
     replayLsn,
     lagBytes,
     lagSeconds: lagBytes && secondsBehind(collected, member.name, { lagBytes, replayLsn, sender }),
+    ...(server?.replayPaused && { replayPaused: true }),
   };
 }
 

@@ -9,6 +9,7 @@ import { isObject } from '../base/objects.ts';
 import { parseJson } from '../core/model/input-limits.ts';
 import type { PeerFacts } from '../core/model/model.ts';
 import { peerFacts } from '../peers/peers.ts';
+import { type Action, action } from '../protocol/actions.ts';
 import type { DecisionSummary, JobProgress } from '../protocol/cluster-status.ts';
 import { type PeerChecks, peerChecks } from '../protocol/health-schemas.ts';
 import { type ReceiverStatus, receiverStatus } from '../protocol/notifications.ts';
@@ -26,6 +27,7 @@ export interface MonitorFields {
   readonly problem: string | null;
   readonly job: JobProgress | null;
   readonly decisions: readonly DecisionSummary[];
+  readonly actions?: readonly Action[] | undefined;
   readonly notifications?: readonly ReceiverStatus[] | undefined;
   readonly discarded?: readonly DiscardedCommits[] | undefined;
 }
@@ -98,6 +100,7 @@ const bodySchema = () =>
         problem: z.string().nullable(),
         job: jobProgress().nullable(),
         decisions: z.array(decisionSummary()),
+        actions: z.array(action()).optional().catch(undefined),
         notifications: z.array(receiverStatus()).optional(),
         discarded: z.array(discardedCommits()).optional().catch(undefined),
       })

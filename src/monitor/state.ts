@@ -247,7 +247,9 @@ function* memberProblems(collected: Collected, member: MemberStatus): Generator<
     yield key && waitsForDelay(key)
       ? ['note', `${name} streams again once it has replayed its delayed WAL`]
       : ['failover.not-streaming', `${name}: the standby is not streaming`];
-  if (report?.server?.replayPaused) yield ['note', `${name}: WAL replay is paused`];
+  // That is the cause of its lag.
+  if (replication.replayPaused)
+    return yield ['failover.replay-paused', `${name}: WAL replay is paused`];
   const seconds = Math.round(replication.lagSeconds ?? 0);
   const farBehind = (replication.lagBytes ?? 0) > collected.snapshot.settings.maximumLagOnFailover;
   // A standby that is delayed on purpose has the nofailover tag.

@@ -42,6 +42,7 @@ export type FaultId =
   | 'failover.not-streaming'
   | 'failover.commits-wait'
   | 'failover.lagging'
+  | 'failover.replay-paused'
   | 'data.damaged'
   | 'archive.failing'
   | 'slots.logical-unusable';

@@ -35,6 +35,7 @@ export const RUNBOOKS: Readonly<Record<string, readonly string[]>> = {
     'failover.no-candidate',
     'failover.no-synchronous-standby',
     'failover.not-streaming',
+    'failover.replay-paused',
     'failover.single-copy',
     'failover.wal-gone',
   ],

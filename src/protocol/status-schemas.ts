@@ -7,6 +7,7 @@
 
 import { z } from 'zod';
 import { discardedCommits } from '../base/discarded-commits.ts';
+import { action } from './actions.ts';
 import { backupStatus } from './backup-schema.ts';
 import { clusterHealth } from './health-schemas.ts';
 import { receiverStatus } from './notifications.ts';
@@ -178,6 +179,8 @@ export const replication = () =>
     /** How far replay is behind the primary. Both are 0 when everything is replayed. */
     lagBytes: number(),
     lagSeconds: number(),
+    /** Present while its replay is paused, as by `pg_wal_replay_pause()`. */
+    replayPaused: z.literal(true).optional(),
   });
 
 export const promotion = () =>
@@ -302,6 +305,17 @@ const procedure = () =>
     members: z.array(z.string()).optional(),
   });
 
+const totals = () =>
+  z.object({
+    /** Unplanned changes of the primary. */
+    failovers: z.number(),
+    switchovers: z.number(),
+    /** Members that `source` saw become healthy again, since its start. */
+    recoveries: z.number(),
+    /** Failed checks by `source`, since its start. */
+    healthCheckFailures: z.number(),
+  });
+
 export const clusterStatus = () =>
   z.object({
     scope: z.string(),
@@ -356,6 +370,8 @@ export const clusterStatus = () =>
     takeover: takeover().optional(),
     /** Sorted by name. A member whose key has expired stays listed until it is removed. */
     members: z.array(member()),
+    /** The latest action of each kind and member within a day, newest first. Absent: none is known. */
+    actions: z.array(action()).optional(),
     /** Newest first, switchovers included. */
     failovers: z.array(failoverRecord()),
     /** Absent without `tenure.backup`, and until the backup state has been read from etcd. */
@@ -366,13 +382,5 @@ export const clusterStatus = () =>
     restore: z.object({ phase: z.string(), text: z.string() }).optional(),
     /** A rolling restart, drain or upgrade. `running` is false once its command has stopped. */
     procedure: procedure().optional(),
-    totals: z.object({
-      /** Unplanned changes of the primary. */
-      failovers: z.number(),
-      switchovers: z.number(),
-      /** Members that `source` saw become healthy again, since its start. */
-      recoveries: z.number(),
-      /** Failed checks by `source`, since its start. */
-      healthCheckFailures: z.number(),
-    }),
+    totals: totals(),
   });

@@ -9,6 +9,7 @@ import { plainly } from '../../src/config/index.ts';
 import type { ClusterView, PeerFacts, RequestAnswer } from '../../src/core/model/model.ts';
 import { synchronousModeOf } from '../../src/core/model/settings.ts';
 import { Requests } from '../../src/ha/requests.ts';
+import { ActionLog } from '../../src/status/actions.ts';
 import type { Snapshot } from '../../src/status/status.ts';
 import type { NewFailover } from '../../src/store/store.ts';
 import * as given from '../core/observations.ts';
@@ -55,6 +56,7 @@ export class Scene {
     const { waiting } = this.requests;
     if (waiting !== null) this.requests.settle(waiting.id, this.answer);
   });
+  readonly actions = new ActionLog('n1', new RealClock());
   readonly promises: unknown[] = [];
   /** What is said to a leader that asks to go on; null: it may. */
   refusal: { status: number; text: string } | null = null;
@@ -110,6 +112,7 @@ export class Scene {
         nodeReport: async () => ({}),
       },
       requests: this.requests,
+      actions: this.actions,
       snapshot: () => this.snapshot,
       onChange: (listener) => {
         this.#listeners.add(listener);

@@ -1,6 +1,7 @@
+import type { Action } from '../../src/protocol/actions.ts';
 import type { ClusterStatus, MemberStatus } from '../../src/protocol/cluster-status.ts';
 import type { FailoverRecord } from '../../src/protocol/failover-record.ts';
-import type { ClusterHealth, TrackedFinding } from '../../src/protocol/health.ts';
+import type { ClusterHealth, TrackedFinding, Verdict } from '../../src/protocol/health.ts';
 
 export const NOW = '2026-01-01T12:00:00.000Z';
 
@@ -63,6 +64,18 @@ export function finding(changes: Partial<TrackedFinding> = {}): TrackedFinding {
   };
 }
 
+export function verdict(changes: Partial<Verdict> = {}): Verdict {
+  return {
+    level: 'ok',
+    headline: 'The cluster is healthy.',
+    writes: 'work',
+    copies: 2,
+    commits: 'a accepts writes, and each commit is on 2 machines.',
+    ...changes,
+  };
+}
+
+/** Unless it is given, the verdict follows the level and the last finding. */
 export function checked(changes: Partial<ClusterHealth> = {}): ClusterHealth {
   const summary = {
     survivesMachineLoss: true,
@@ -71,8 +84,11 @@ export function checked(changes: Partial<ClusterHealth> = {}): ClusterHealth {
     restore:
       'A restore could bring back the WAL archived until 2026-01-01 12:00:00 UTC. The newest backup passed a test restore.',
   };
+  const { level = 'ok', findings } = changes;
+  const headline = findings?.at(-1)?.problem;
   return {
-    level: 'ok',
+    level,
+    verdict: verdict({ level, ...(headline && { headline }) }),
     checkedAt: NOW,
     summary,
     findings: [],
@@ -93,6 +109,19 @@ export function failover(changes: Partial<FailoverRecord> = {}): FailoverRecord 
     phases: ['detection', 'election', 'promotion'].map((name) => ({ name, ms: 500 })),
     bytesLost: 0,
     bytesLostExact: true,
+    ...changes,
+  };
+}
+
+export function action(changes: Partial<Action> = {}): Action {
+  return {
+    kind: 'reinitialize',
+    member: 'b',
+    reportedBy: 'b',
+    startedAt: NOW,
+    endedAt: NOW,
+    result: 'failed',
+    text: 'b was not reinitialized: pg_basebackup failed. It runs on its former data again.',
     ...changes,
   };
 }
@@ -182,6 +211,7 @@ export function troubled(text: string): ClusterStatus {
         maintenance: [text],
         findings: [finding({ member: text, problem: text, remedy: [{ text, command: text }] })],
       }),
+      actions: [action({ text })],
       upgrade: { phase: 'switched', text },
       procedure: {
         kind: 'drain',

@@ -27,6 +27,7 @@ export const TYPED: Readonly<Record<string, readonly string[]>> = {
   'test/e2e/containers/journey/monitoring.ts': ids('services.stopped'),
   'test/e2e/containers/journey/operations.ts': ids('poolers.startup-hang software.missing'),
   'test/e2e/containers/journey/restore.ts': ids('disk.full'),
+  'test/e2e/dashboard/production.real.test.ts': ids('failover.replay-paused'),
   'test/health/daemon-remedies.real.test.ts': ids(`
     archive.not-configured collation.library-differs failover.check-refused failover.unfinished-maintenance
     failover.upgrade-open hba.fast-forward-rejected poolers.not-admin poolers.not-configured poolers.unreachable

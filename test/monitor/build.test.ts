@@ -75,6 +75,12 @@ test.each<[string, ClusterState, Change, string[]]>([
   ['a burst of writes', 'healthy', { n1: n2Behind(9e6, 2) }, []],
   ['an earlier failover', 'healthy', { primaryChangedAt: NOW - 15_000 }, []],
   ['a lasting lag', 'degraded', { n1: n2Behind(9e6, 40) }, ['n2: replay is 40 s behind']],
+  [
+    'a lag from paused replay',
+    'degraded',
+    { n1: n2Behind(9e6, 40), n2: report('n2', { replayPaused: true }) },
+    ['n2: WAL replay is paused'],
+  ],
   ['a dead standby', 'degraded', { n2: null }, ['n2: refused']],
   ['a dead leader with a lease', 'degraded', { n1: null }, ['n1: refused']],
   [

@@ -8,8 +8,10 @@ import type { ClusterView } from '../../core/model/model.ts';
 import { takesWrites } from '../../core/operations/switchover-result.ts';
 import { memberNamed } from '../../core/situation.ts';
 import { slotsLackedBy, slotsOfPrimary } from '../../core/slots/lost-slots.ts';
+import type { ActionResult } from '../../protocol/actions.ts';
 import type { Snapshot } from '../../status/status.ts';
 import { type Operator, type Reply, reply, withReason } from '../operator.ts';
+import { replyAsResult } from './results.ts';
 
 export type Action = 'switchover' | 'failover';
 
@@ -25,6 +27,18 @@ const LEAST_ROUNDS = 10;
 
 /** Succeeds only when the new leader accepts writes, because a member that holds the key may still fail to promote. */
 export async function awaitLeader(operator: Operator, awaited: Awaited): Promise<Reply> {
+  const { action, from, candidate } = awaited;
+  const move = `${action}${from === null ? '' : ` from ${from}`} to ${candidate ?? 'the best candidate'}`;
+  const report = operator.actions?.begin('leader', `The ${move} is in progress.`);
+  const [result, answer] = await untilEnded(operator, awaited);
+  report?.(replyAsResult(result, answer));
+  return answer;
+}
+
+async function untilEnded(
+  operator: Operator,
+  awaited: Awaited,
+): Promise<readonly [ActionResult['result'], Reply]> {
   const { clock, store } = operator;
   const patienceMs = 2 * Math.max(LEAST_ROUNDS * 1000, operator.snapshot().settings.loopWaitMs);
   let deadline = clock.now() + patienceMs;
@@ -43,15 +57,19 @@ export async function awaitLeader(operator: Operator, awaited: Awaited): Promise
         if (advance.see(view, snapshot)) deadline = clock.now() + patienceMs;
         const { leader, failover } = view;
         if (leader !== null && outage.over)
-          return success(awaited, leader.name, outage, aboutSlots(view, leader.name));
+          return [
+            // Patroni's status is 200 even if another member than the requested one has become the leader.
+            [null, leader.name].includes(awaited.candidate) ? 'succeeded' : 'failed',
+            success(awaited, leader.name, outage, aboutSlots(view, leader.name)),
+          ];
         if (leader?.name === awaited.from && failover === null)
-          return withReason(503, `${verb(awaited)} failed`, changes.refusal);
+          return ['failed', withReason(503, `${verb(awaited)} failed`, changes.refusal)];
       }
       if (clock.now() >= deadline) break;
       await changes.wait(deadline - clock.now());
     }
     const why = changes.refusal ?? (last && whyUnknown(operator, awaited, last));
-    return withReason(503, `${verb(awaited)} status unknown`, why);
+    return ['unknown', withReason(503, `${verb(awaited)} status unknown`, why)];
   } finally {
     changes.end();
   }

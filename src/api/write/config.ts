@@ -2,6 +2,7 @@
 
 import { z } from 'zod';
 import { isObject } from '../../base/objects.ts';
+import { isPaused } from '../../core/model/cluster.ts';
 import type { ClusterView } from '../../core/model/model.ts';
 import { SLOT_KEYS } from '../../core/model/settings.ts';
 import type { ConfigAuthor } from '../../protocol/config-history.ts';
@@ -10,6 +11,7 @@ import { problem } from '../errors.ts';
 import { type Operator, type Reply, reply } from '../operator.ts';
 import { type Fields, type WriteContext, withSchema } from '../route.ts';
 import { configAuthorOf } from './requester.ts';
+import { followPause } from './results.ts';
 import { writeFailure } from './write-failure.ts';
 
 const ATTEMPTS = 3;
@@ -109,6 +111,8 @@ async function write(
   }
   if (!written) return failed('config_changed');
   operator.hint('/config was changed');
+  const paused = isPaused({ ...cluster, config: { kind: 'valid', values: after, modRevision } });
+  if (paused !== isPaused(cluster)) void followPause(operator, paused);
   const warnings = [
     ...(operator.configWarnings?.(before, after) ?? []),
     ...(found?.warnings ?? []),

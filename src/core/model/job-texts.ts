@@ -4,6 +4,9 @@ import type { Job, JobState } from './model.ts';
 /** Shown instead of a member's name as the source of a clone. */
 export const REPOSITORY = 'the backup repository';
 
+/** Begins the outcome of a restart that was given up before it stopped PostgreSQL, which is no failure of the server. */
+export const NOT_RESTARTED = 'PostgreSQL was not restarted';
+
 /** The `phase` of each stage that has a fixed text. */
 export const STAGE_TEXT = {
   beginning: 'beginning',

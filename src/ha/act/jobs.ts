@@ -34,6 +34,7 @@ export class Jobs {
   readonly #clock: Clock;
   readonly #onEnd: (job: JobState) => void;
   readonly #onStopping: () => void;
+  readonly #onBegin: (job: JobState) => void;
   #state: JobState | null = null;
   #abort: AbortController | null = null;
   #ended: JobState | null = null;
@@ -45,10 +46,12 @@ export class Jobs {
     clock: Clock,
     onEnd: (job: JobState) => void,
     onStopping: () => void = () => undefined,
+    onBegin: (job: JobState) => void = () => undefined,
   ) {
     this.#clock = clock;
     this.#onEnd = onEnd;
     this.#onStopping = onStopping;
+    this.#onBegin = onBegin;
   }
 
   /** The job in progress, or the last one that ended. */
@@ -88,6 +91,7 @@ export class Jobs {
     const startedAt = this.#clock.now();
     const first = { stage: 'beginning', phase: STAGE_TEXT.beginning } as const;
     this.#state = { kind, ...purposeOf(job), startedAt, outcome: null, ...first };
+    this.#onBegin(this.#state);
     const timeLeft = new TimeLeft();
     const progress: Progress = (phase, percent, stage = 'other') =>
       this.#progress(timeLeft.describe(phase, percent, this.#clock.now()), percent, stage);

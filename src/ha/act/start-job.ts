@@ -9,6 +9,7 @@ import { archiveWaitMs } from '../../core/leader/archive-wait.ts';
 import { mayStillPromote } from '../../core/leader/pending-promotion.ts';
 import { PROMOTION_TRIES } from '../../core/memory/job-results.ts';
 import { stepTimeoutMs } from '../../core/memory/slow-cluster.ts';
+import { NOT_RESTARTED } from '../../core/model/job-texts.ts';
 import type { Memory } from '../../core/model/memory.ts';
 import type { ClusterView, Job, Observation, Upstream } from '../../core/model/model.ts';
 import { promotionMarginMs } from '../../core/model/timing.ts';
@@ -493,7 +494,7 @@ export class JobStarter {
       const why = messageOf(error);
       settle(503, error instanceof StillStarting ? STILL_STARTING : `${what} failed`, why);
       // A refusal is not a failed start, and must not lead to a failover.
-      if (error instanceof StepRefused) return `PostgreSQL was not restarted: ${why}`;
+      if (error instanceof StepRefused) return `${NOT_RESTARTED}: ${why}`;
       throw error;
     }
   }

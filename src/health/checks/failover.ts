@@ -70,6 +70,7 @@ export const FAILOVER_FINDINGS: FindingKinds = {
   'failover.not-promotable': { endangersFailover: false },
   'failover.not-streaming': { passesWhileSlow: true, causedBy: 'server-away' },
   'failover.paused': { cluster: true },
+  'failover.replay-paused': { needs: 'primary' },
   'failover.restore-open': { cluster: true, openStep: 'A restore in place is open' },
   'failover.several-primaries': { cluster: true },
   'failover.short-standby-timeout': { cluster: true },
@@ -293,6 +294,7 @@ function* checkMember(
   const leader = leaderOf(facts);
   yield* checkRefusals(facts, name);
   if (failedLoginOf(facts, name)?.damaged) return;
+  if (replication?.replayPaused) yield replayPaused(facts, name);
   if (server === null)
     yield {
       id: 'failover.member-down',
@@ -357,6 +359,26 @@ function commitsWait(facts: Facts, name: string, cause: string): Finding {
       step(
         'See what the standby waits for; pg_terminate_backend(pid) ends a transaction that blocks its replay',
         psql(facts, name, [sessions]),
+      ),
+    ],
+  };
+}
+
+function replayPaused(facts: Facts, name: string): Finding {
+  return {
+    id: 'failover.replay-paused',
+    severity: 'warning',
+    member: name,
+    problem: `WAL replay is paused on ${name}.`,
+    impact:
+      'Its reads are old, the WAL that it receives fills its disk, and its promotion has to wait for the replay.',
+    remedy: [
+      step(
+        `If ${name} was paused to copy deleted rows back, finish that first, because the replay deletes them there too.`,
+      ),
+      step(
+        'When nobody needs its present data, resume the replay',
+        psql(facts, name, ['SELECT pg_wal_replay_resume()']),
       ),
     ],
   };

@@ -80,9 +80,9 @@ const FAULTS: Readonly<Record<FaultId, Description>> = {
   'failover.lagging': {
     severity: 'warning',
     impact: 'Its reads are old, and its promotion has to wait for the replay.',
-    advice:
-      'On that member, look for paused replay, a query that blocks it, or a slow disk or network.',
+    advice: 'On that member, look for a query that blocks replay, or a slow disk or network.',
   },
+  'failover.replay-paused': { severity: 'warning', impact: 'Its reads are old.' },
   'data.damaged': {
     severity: 'error',
     impact: 'It gets no reads as a standby, takes no backups, and leads only as the last choice.',
