@@ -24,7 +24,8 @@ export interface Change {
 }
 
 export interface Outcome {
-  readonly kind: 'done' | 'failed';
+  /** `unknown`: the request may have been carried out. `login-ended`: it was not, and needs a new login. */
+  readonly kind: 'done' | 'failed' | 'unknown' | 'login-ended';
   readonly text: string;
 }
 
@@ -37,6 +38,20 @@ export function fetchStatus(login: Login | null): Promise<ClusterStatus> {
 
 export function fetchIdentity(login: Login | null): Promise<Identity> {
   return read(SESSION_PATH, 'via', STATUS_TIMEOUT_MS, login);
+}
+
+/** @throws Error the daemon does not answer */
+async function isStillLoggedIn(login: Login | null): Promise<boolean> {
+  try {
+    return isLoggedIn(await fetchIdentity(login));
+  } catch (error) {
+    if (error instanceof LoginRequired) return false;
+    throw error;
+  }
+}
+
+export function isLoggedIn({ via }: Identity): boolean {
+  return via === 'password' || via === 'token';
 }
 
 /** Returns the session of `login` if the daemon still knows it. */
@@ -92,10 +107,15 @@ export async function send({ method, path, body }: Change, login: Login | null):
     const response = await fetch(path, { method, headers, body: JSON.stringify(body) });
     const text = await response.text();
     if (response.ok) return { kind: 'done', text };
-    return { kind: 'failed', text: refusal(response, text) };
+    // A member with another password also answers a forwarded request with 401.
+    if (response.status === 401 && !(await isStillLoggedIn(login)))
+      return { kind: 'login-ended', text: 'Your login has ended, so nothing was done.' };
+    const isOpen =
+      response.status === 502 || response.status === 504 || text.includes('status unknown');
+    return { kind: isOpen ? 'unknown' : 'failed', text: refusal(response, text) };
   } catch {
     return {
-      kind: 'failed',
+      kind: 'unknown',
       text: 'The connection to the daemon failed, so the outcome is unknown. Check the cluster before you try again.',
     };
   }

@@ -1,7 +1,8 @@
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { type Action, Actions } from './actions/actions.tsx';
-import { LoginPage } from './actions/login.tsx';
+import { type Action, OpenDialog } from './actions/actions.tsx';
+import { LoginEnded, LoginPage } from './actions/login.tsx';
+import type { Answer } from './model/notices.ts';
 import { verdictOf } from './model/verdict.ts';
 import { Account } from './panels/account.tsx';
 import { Backups } from './panels/backups.tsx';
@@ -15,21 +16,23 @@ import { Health } from './panels/health.tsx';
 import { Lag } from './panels/lag.tsx';
 import { Procedure, Restore, Upgrade } from './panels/maintenance.tsx';
 import { Members } from './panels/members.tsx';
+import { Notices, RecentActions } from './panels/results.tsx';
 import { Slots } from './panels/slots.tsx';
 import { Summary } from './panels/summary.tsx';
 import { Topology } from './panels/topology.tsx';
-import { useIdentity, useLogin } from './use-login.ts';
+import { LOGIN_ENDED, useIdentity, useLogin } from './use-login.ts';
 import { useStatus } from './use-status.ts';
 import { useTheme } from './use-theme.ts';
 
 export function App(): VNode {
   const loginState = useLogin();
-  const { login, logIn } = loginState;
+  const { login, logIn, ended, endLogin } = loginState;
   const { status, history, error, outdated, refused } = useStatus(login);
   const live = status !== null && error === null && !outdated;
   const identity = useIdentity(loginState, live);
   const [theme, setTheme] = useTheme();
   const [action, setAction] = useState<Action | null>(null);
+  const [answer, report] = useState<Answer | null>(null);
   const title = status ? `${status.scope}: ${verdictOf(status, live).text} · Tenure` : 'Tenure';
   useEffect(() => {
     document.title = title;
@@ -37,7 +40,8 @@ export function App(): VNode {
   // The next login must not find the dialog of the last one.
   useEffect(() => setAction(null), [login]);
 
-  if (refused === login) return <LoginPage logIn={logIn} ended={login !== null} />;
+  if (refused === login)
+    return <LoginPage logIn={logIn} ended={login === null ? ended : LOGIN_ENDED} />;
   if (status === null)
     return (
       <main>
@@ -49,6 +53,7 @@ export function App(): VNode {
       </main>
     );
   const controls = { status, live, permitted: identity?.actions ?? [], onAction: setAction };
+  const session = { status, live, login, endLogin, report, onClose: () => setAction(null) };
   return (
     <>
       <Header {...controls} theme={theme} onTheme={setTheme}>
@@ -56,7 +61,9 @@ export function App(): VNode {
       </Header>
       <main>
         {error !== null && <Disconnected status={status} error={error} />}
+        {ended !== null && <LoginEnded text={ended} />}
         <Health status={status} live={live} />
+        <Notices status={status} answer={answer} dropAnswer={() => report(null)} />
         <div class={live ? 'grid' : 'grid outdated'}>
           <div class="events full">
             {live && <Procedure status={status} />}
@@ -74,9 +81,10 @@ export function App(): VNode {
           <Failovers status={status} />
           <Decisions status={status} />
           <Members {...controls} />
+          <RecentActions status={status} />
         </div>
       </main>
-      <Actions status={status} login={login} action={action} onClose={() => setAction(null)} />
+      {action && <OpenDialog action={action} session={session} />}
     </>
   );
 }

@@ -5,6 +5,7 @@ import {
   type Credentials,
   closeSession,
   fetchIdentity,
+  isLoggedIn,
   type Login,
   LoginRequired,
   openSession,
@@ -14,6 +15,7 @@ import { storage } from './storage.ts';
 /** A proxy may serve several clusters from one origin. */
 const STORAGE_KEY = `tenure-session:${location.pathname}`;
 const IDENTITY_MS = 10_000;
+export const LOGIN_ENDED = 'Your login has ended.';
 
 const store = storage('sessionStorage');
 const storedSession = (): string | null => store?.getItem(STORAGE_KEY) ?? null;
@@ -24,6 +26,9 @@ export interface LoginState {
   /** @throws LoginRequired the credentials are wrong */
   readonly logIn: (credentials: Credentials) => Promise<void>;
   readonly logOut: () => void;
+  /** Set from when the daemon has stopped accepting the login until the next one. It tells the user so. */
+  readonly ended: string | null;
+  readonly endLogin: (text?: string) => void;
 }
 
 export function useLogin(): LoginState {
@@ -31,11 +36,13 @@ export function useLogin(): LoginState {
     const session = storedSession();
     return session === null ? null : { session };
   });
+  const [ended, setEnded] = useState<string | null>(null);
   const logIn = async (credentials: Credentials): Promise<void> => {
     const session = await openSession({ credentials });
     store?.setItem(STORAGE_KEY, session);
     // Unlike the session, the credentials work on every member behind a load balancer.
     setLogin({ credentials });
+    setEnded(null);
   };
   const logOut = (): void => {
     const session = storedSession();
@@ -43,11 +50,15 @@ export function useLogin(): LoginState {
     store?.removeItem(STORAGE_KEY);
     setLogin(null);
   };
-  return { login, logIn, logOut };
+  const endLogin = (text = LOGIN_ENDED): void => {
+    logOut();
+    setEnded(text);
+  };
+  return { login, logIn, logOut, ended, endLogin };
 }
 
 /** Who the daemon takes the user for; null until it has answered. Drops a login that no longer works. */
-export function useIdentity({ login, logOut }: LoginState, live: boolean): Identity | null {
+export function useIdentity({ login, endLogin }: LoginState, live: boolean): Identity | null {
   const [answer, setAnswer] = useState<{ login: Login | null; identity: Identity } | null>(null);
   useEffect(() => {
     if (!live) return;
@@ -58,9 +69,9 @@ export function useIdentity({ login, logOut }: LoginState, live: boolean): Ident
         const identity = await fetchIdentity(login);
         if (!current) return;
         if (login === null || isLoggedIn(identity)) setAnswer({ login, identity });
-        else logOut();
+        else endLogin();
       } catch (error) {
-        if (current && error instanceof LoginRequired) logOut();
+        if (current && login !== null && error instanceof LoginRequired) endLogin();
       }
     };
     void ask();
@@ -76,8 +87,4 @@ export function useIdentity({ login, logOut }: LoginState, live: boolean): Ident
     };
   }, [login, live]);
   return answer?.login === login ? answer.identity : null;
-}
-
-function isLoggedIn({ via }: Identity): boolean {
-  return via === 'password' || via === 'token';
 }

@@ -2,29 +2,29 @@ import { expect, it } from 'vitest';
 import { coloursByName } from '../../src/dashboard/model/palette.ts';
 import { knownSoFar, recentChanges, verdictOf } from '../../src/dashboard/model/verdict.ts';
 import type { ClusterStatus } from '../../src/protocol/cluster-status.ts';
-import { checked, failover, finding, hoursAgo, member, NOW, ROLLING, status } from './fixtures.ts';
+import type { Verdict } from '../../src/protocol/health.ts';
+import { checked, failover, finding, hoursAgo, member, NOW, status, verdict } from './fixtures.ts';
 
 const health = (...changes: Parameters<typeof checked>) => ({ health: checked(...changes) });
 const FIRST_CHECKS = health({ level: 'unknown', pending: 'first-checks' });
 const silenced = finding({ silenced: { reason: 'known', until: NOW } });
+/** The finding of the outage has not lasted long enough to be listed. */
+const outageBesideWarning = (writes: Verdict['writes']) =>
+  health({ level: 'warning', findings: [finding()], verdict: verdict({ level: 'error', writes }) });
 
 it.each<[string, Partial<ClusterStatus>]>([
   ['good Healthy', {}],
-  ['warning 1 warning', { ...health({ findings: [finding(), silenced] }), procedure: ROLLING }],
-  ['bad 1 error, 1 warning', health({ findings: [finding({ severity: 'error' }), finding()] })],
-  ['bad Leader change in progress', { state: 'failover_in_progress' }],
-  ['info Planned maintenance', { state: 'failover_in_progress', procedure: ROLLING }],
+  ['warning 1 warning', health({ level: 'warning', findings: [finding(), silenced] })],
   [
-    'info Planned maintenance',
-    health({ level: 'maintenance', findings: [finding({ maintenance: 'b is drained' })] }),
+    'bad 1 error, 1 warning',
+    health({ level: 'error', findings: [finding({ severity: 'error' }), finding()] }),
   ],
-  ['warning Maintenance not finished', { procedure: { ...ROLLING, running: false } }],
+  ['bad Writes fail', outageBesideWarning('fail')],
+  ['bad Writes wait', outageBesideWarning('wait')],
+  ['bad Error', outageBesideWarning('unknown')],
+  ['info Planned maintenance', health({ level: 'maintenance' })],
   ['neutral 1 silenced finding', health({ findings: [silenced] })],
-  ['warning Degraded', { state: 'degraded' }],
-  [
-    'warning Degraded',
-    { state: 'failover_complete', members: [member('b', 'a', { state: 'unknown' })] },
-  ],
+  ['neutral Unknown', health({ verdict: undefined })],
   ['neutral Unknown', { health: undefined }],
   ['neutral Unknown', health({ level: 'unknown' })],
   ['info First checks running', FIRST_CHECKS],

@@ -1,11 +1,17 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { type Change, type Login, type Outcome, send } from '../api.ts';
+import type { ClusterStatus } from '../../protocol/cluster-status.ts';
+import { type Change, type Login, send } from '../api.ts';
+import type { Answer, Subject } from '../model/notices.ts';
 
 /** What outlives a dialog. */
 export interface Session {
+  readonly status: ClusterStatus;
+  /** The status is current. */
+  readonly live: boolean;
   readonly login: Login | null;
-  readonly report: (outcome: Outcome) => void;
+  readonly endLogin: (text?: string) => void;
+  readonly report: (answer: Answer | null) => void;
   readonly onClose: () => void;
 }
 
@@ -15,15 +21,18 @@ interface Props {
   readonly verb: string;
   /** Null while the action cannot be confirmed. */
   readonly change: Change | null;
-  /** Replaces the daemon's answer after a success. */
-  readonly success?: string;
+  readonly subject: Subject;
+  /** What it means that the daemon has accepted the request. The default is a success, in the daemon's words. */
+  readonly accepted?: Pick<Answer, 'result' | 'text'>;
+  readonly onBusy?: (busy: boolean) => void;
   readonly dangerous?: boolean;
   readonly children: ComponentChildren;
 }
 
 /** Confirms and sends one change. */
 export function ActionDialog(props: Props): VNode {
-  const { session, title, verb, change, success, dangerous, children } = props;
+  const { session, title, verb, subject, accepted, onBusy, dangerous, children } = props;
+  const change = session.live ? props.change : null;
   const dialog = useRef<HTMLDialogElement>(null);
   const [busy, setBusy] = useState(false);
   const [error, setError] = useState<string | null>(null);
@@ -33,14 +42,21 @@ export function ActionDialog(props: Props): VNode {
     event.preventDefault();
     if (change === null || busy) return;
     setBusy(true);
+    onBusy?.(true);
     setError(null);
+    session.report(null);
+    const request = { ...subject, known: session.status.actions ?? [] };
     const { kind, text } = await send(change, session.login);
     setBusy(false);
-    if (kind === 'done') {
-      session.report({ kind, text: success ?? text });
+    onBusy?.(false);
+    if (kind === 'login-ended') {
+      session.endLogin(text);
       dialog.current?.close();
-    } else if (!dialog.current?.open) session.report({ kind, text: `${title}: ${text}` });
-    else setError(text);
+    } else if (kind === 'done') {
+      session.report({ ...request, ...(accepted ?? { result: 'succeeded', text }) });
+      dialog.current?.close();
+    } else if (dialog.current?.open) setError(text);
+    else session.report({ ...request, result: kind, text: `${title}: ${text}` });
   };
 
   return (
@@ -51,6 +67,11 @@ export function ActionDialog(props: Props): VNode {
         {error !== null && (
           <p class="banner bad" role="alert">
             {error}
+          </p>
+        )}
+        {!session.live && !busy && (
+          <p class="banner warning">
+            The page has no current status, so it cannot send this request.
           </p>
         )}
         {busy && (
@@ -66,7 +87,7 @@ export function ActionDialog(props: Props): VNode {
           <button
             type="submit"
             class={dangerous ? 'danger' : 'primary'}
-            disabled={change === null}
+            disabled={change === null && !busy}
             aria-disabled={busy}
           >
             {verb}

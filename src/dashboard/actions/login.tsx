@@ -8,8 +8,16 @@ interface Props {
   readonly logIn: (credentials: Credentials) => Promise<void>;
 }
 
+export function LoginEnded({ text }: { text: string }): VNode {
+  return (
+    <p class="banner warning" role="alert">
+      {text} Log in again to continue.
+    </p>
+  );
+}
+
 /** Shown instead of the dashboard while the daemon refuses reads. */
-export function LoginPage({ logIn, ended }: Props & { ended: boolean }): VNode {
+export function LoginPage({ logIn, ended }: Props & { ended: string | null }): VNode {
   return (
     <main class="login">
       <div class="panel">
@@ -17,7 +25,7 @@ export function LoginPage({ logIn, ended }: Props & { ended: boolean }): VNode {
           <img src="ui/icon.svg" alt="" width="28" height="28" />
           <h1>Log in to Tenure</h1>
         </header>
-        {ended && <p class="banner info">Your login has ended.</p>}
+        {ended !== null && <LoginEnded text={ended} />}
         <LoginForm logIn={logIn} />
       </div>
     </main>

@@ -1,12 +1,10 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { ClusterStatus } from '../../protocol/cluster-status.ts';
 import type { Change } from '../api.ts';
 import { ActionDialog, type Session } from './dialog.tsx';
 
 interface Props {
   readonly session: Session;
-  readonly status: ClusterStatus;
   readonly name: string;
 }
 
@@ -15,15 +13,16 @@ function memberChange(name: string, action: string, body: Change['body']): Chang
   return { method: 'POST', path: `api/db/members/${encodeURIComponent(name)}/${action}`, body };
 }
 
-export function RestartDialog({ session, status, name }: Props): VNode {
-  const leads = status.leader?.name === name;
+export function RestartDialog({ session, name }: Props): VNode {
+  const leads = session.status.leader?.name === name;
   return (
     <ActionDialog
       session={session}
       title={`Restart ${name}`}
       verb="Restart"
       change={memberChange(name, 'restart', {})}
-      success={`Restarted PostgreSQL on ${name}.`}
+      subject={{ kind: 'restart', member: name }}
+      accepted={{ result: 'succeeded', text: `PostgreSQL on ${name} was restarted.` }}
       dangerous={leads}
     >
       <p>PostgreSQL restarts on this member, which disconnects its clients.</p>
@@ -36,10 +35,10 @@ export function RestartDialog({ session, status, name }: Props): VNode {
   );
 }
 
-export function ReinitializeDialog({ session, status, name }: Props): VNode {
+export function ReinitializeDialog({ session, name }: Props): VNode {
   const [typed, setTyped] = useState('');
   const [force, setForce] = useState(false);
-  const job = status.members.find((member) => member.name === name)?.job ?? null;
+  const job = session.status.members.find((member) => member.name === name)?.job ?? null;
   const change = memberChange(name, 'reinitialize', { force: force && job !== null });
   return (
     <ActionDialog
@@ -47,7 +46,11 @@ export function ReinitializeDialog({ session, status, name }: Props): VNode {
       title={`Reinitialize ${name}`}
       verb="Replace data directory"
       change={typed === name ? change : null}
-      success={`Started to reinitialize ${name}.`}
+      subject={{ kind: 'reinitialize', member: name }}
+      accepted={{
+        result: 'running',
+        text: `${name} has begun to reinitialize, and has not reported a result.`,
+      }}
       dangerous
     >
       <p class="banner bad">

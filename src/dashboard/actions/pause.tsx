@@ -9,7 +9,8 @@ export function PauseDialog({ session, pause }: { session: Session; pause: boole
       title={`${verb} cluster management`}
       verb={verb}
       change={{ method: 'PATCH', path: 'config', body: { pause: pause || null } }}
-      success={`Cluster management is ${pause ? 'paused' : 'resumed'}.`}
+      subject={{ kind: 'pause', member: null }}
+      accepted={{ result: 'succeeded', text: `The ${verb.toLowerCase()} is stored in etcd.` }}
     >
       <p>
         {pause

@@ -28,12 +28,14 @@ export function ownTags({ tags, drained }: MemberStatus): [string, unknown][] {
   return Object.entries(tags).filter(([key]) => !drained || !DRAINED_TAGS.includes(key));
 }
 
-export function condition({ health, state, job, drained }: MemberStatus): Mark {
+export function condition({ health, state, job, drained, replication }: MemberStatus): Mark {
   // A drained machine is meant to be switched off.
   if (drained && (state === 'unknown' || !health.healthy))
     return { tone: 'neutral', text: state === 'unknown' ? 'No answer' : label(state) };
   if (state === 'unknown') return { tone: health.healthy ? 'warning' : 'bad', text: 'No answer' };
   if (!health.healthy) return { tone: job === null ? 'bad' : 'warning', text: label(state) };
+  // Such a standby still receives WAL, so its state is `streaming`.
+  if (replication?.replayPaused) return { tone: 'warning', text: 'Replay paused' };
   const normal = health.failureCount === 0 && (state === 'running' || state === 'streaming');
   return { tone: normal ? 'good' : 'warning', text: label(state) };
 }

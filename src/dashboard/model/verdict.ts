@@ -2,7 +2,7 @@
 import type { ClusterStatus } from '../../protocol/cluster-status.ts';
 import type { FailoverRecord } from '../../protocol/failover-record.ts';
 import type { ClusterHealth, TrackedFinding } from '../../protocol/health.ts';
-import { count } from './format.ts';
+import { count, label } from './format.ts';
 import { isWorking, type Mark } from './members.ts';
 
 /** Several rounds of the checks. */
@@ -38,42 +38,46 @@ export function knownSoFar({ leader, members }: ClusterStatus): string {
   return `Known so far: the leader ${leader?.name} answers, and ${replication}.`;
 }
 
-/** @param live the status is current */
+/**
+ * The title and the colour of the daemon's verdict, which `list`, `why` and `doctor` share.
+ * @param live the status is current
+ */
 export function verdictOf(status: ClusterStatus, live: boolean): Mark {
-  if (!live) return UNKNOWN_VERDICT;
-  const { state, procedure } = status;
-  if (state === 'failover_in_progress' && !procedure?.running)
-    return { tone: 'bad', text: 'Leader change in progress' };
-  const raised = status.health?.findings.filter(isRaised) ?? [];
-  if (raised.length > 0) return tally(raised);
-  const health = currentHealth(status);
-  if (areChecksRunning(status)) {
-    const text = health?.pending === 'first-checks' ? 'First checks running' : 'Checks running';
-    return { tone: 'info', text };
+  const health = live ? currentHealth(status) : null;
+  if (health?.verdict === undefined) return UNKNOWN_VERDICT;
+  const { level, writes } = health.verdict;
+  const raised = health.findings.filter(isRaised);
+  switch (level) {
+    case 'error':
+      if (writes === 'fail' || writes === 'wait') return { tone: 'bad', text: `Writes ${writes}` };
+      return { tone: 'bad', text: tally(level, raised) };
+    case 'warning':
+      return { tone: 'warning', text: tally(level, raised) };
+    case 'maintenance':
+      return { tone: 'info', text: 'Planned maintenance' };
+    case 'unknown':
+      if (!areChecksRunning(status)) return UNKNOWN_VERDICT;
+      return {
+        tone: 'info',
+        text: health.pending === 'first-checks' ? 'First checks running' : 'Checks running',
+      };
+    case 'ok':
+      return withoutAlert(health);
   }
-  if (health === null || health.level === 'unknown' || state === 'unknown') return UNKNOWN_VERDICT;
-  return withoutRaisedFindings(status, health);
 }
 
-function tally(raised: readonly TrackedFinding[]): Mark {
+/** An outage sets the level before its finding is listed, and a count of lesser findings would then hide it. */
+function tally(level: 'error' | 'warning', raised: readonly TrackedFinding[]): string {
+  if (!raised.some(({ severity }) => severity === level)) return label(level);
   const errors = raised.filter(({ severity }) => severity === 'error').length;
   const warnings = raised.length - errors;
   const counts = [errors && count(errors, 'error'), warnings && count(warnings, 'warning')];
-  return { tone: errors > 0 ? 'bad' : 'warning', text: counts.filter(Boolean).join(', ') };
+  return counts.filter(Boolean).join(', ');
 }
 
-function withoutRaisedFindings(
-  { state, procedure, members }: ClusterStatus,
-  { level, findings, summary }: ClusterHealth,
-): Mark {
-  if (procedure?.running === false) return { tone: 'warning', text: 'Maintenance not finished' };
-  if (level === 'maintenance' || procedure) return { tone: 'info', text: 'Planned maintenance' };
+function withoutAlert({ findings, summary }: ClusterHealth): Mark {
   if (findings.length > 0)
     return { tone: 'neutral', text: count(findings.length, 'silenced finding') };
-  // A fault becomes a finding only after it has lasted some seconds.
-  if (state === 'recovery_in_progress') return { tone: 'warning', text: 'Recovery in progress' };
-  if (level !== 'ok' || state === 'degraded' || !members.every(isWorking))
-    return { tone: 'warning', text: 'Degraded' };
   return summary.survivesMachineLoss
     ? { tone: 'good', text: 'Healthy' }
     : { tone: 'neutral', text: 'No findings' };

@@ -17,7 +17,8 @@ function freshness(status: ClusterStatus, live: boolean): string {
 
 export function Health({ status, live }: { status: ClusterStatus; live: boolean }): VNode {
   const { tone, text } = verdictOf(status, live);
-  const summary = live ? currentHealth(status)?.summary : undefined;
+  const { summary, verdict, findings = [] } = (live ? currentHealth(status) : null) ?? {};
+  const isListed = findings.some(({ problem }) => problem === verdict?.headline);
   const survives = summary?.survivesMachineLoss ?? null;
   return (
     <section class="health" aria-label="Health">
@@ -28,8 +29,14 @@ export function Health({ status, live }: { status: ClusterStatus; live: boolean 
             <h2>{text}</h2>
             {status.paused && <Badge tone="warning" text="Paused" />}
           </div>
-          <p class="note neutral">{freshness(status, live)}</p>
+          {verdict && (
+            <p>
+              <span class={isListed ? 'headline listed' : 'headline'}>{verdict.headline} </span>
+              {verdict.commits}
+            </p>
+          )}
         </div>
+        <p class={verdict ? 'note neutral freshness' : 'note neutral'}>{freshness(status, live)}</p>
       </div>
       <dl>
         <dt class="note row">

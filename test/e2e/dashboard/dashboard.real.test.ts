@@ -250,7 +250,7 @@ it('restarts and reinitializes another member, pauses and resumes, with one logi
   await page.reload();
   await button('Restart n3').click();
   await button('Restart').click();
-  await shows(outcome(), 'Restarted PostgreSQL on n3');
+  await shows(outcome(), 'PostgreSQL on n3 was restarted');
   await cluster.healthy();
   expect(await startTime(n3)).not.toEqual(started);
 
@@ -260,7 +260,7 @@ it('restarts and reinitializes another member, pauses and resumes, with one logi
   expect(await button('Replace data directory').isDisabled()).toBe(true);
   await page.getByLabel('to confirm').fill('n3');
   await button('Replace data directory').click();
-  await shows(outcome(), 'Started to reinitialize n3');
+  await shows(outcome(), 'n3 was reinitialized, and runs on its new copy');
   await logged(n3, mark, /reinitialized from/);
   await cluster.healthy();
 

@@ -6,9 +6,11 @@ import type { ClusterStatus } from '../../../src/protocol/cluster-status.ts';
 import type { TokenRole } from '../../../src/protocol/tokens.ts';
 import { type Ask, listen, Scene } from '../../api/operating.ts';
 import {
+  action,
   checked,
   failover,
   finding,
+  hoursAgo,
   member,
   NOW,
   ROLLING,
@@ -131,7 +133,7 @@ it('does not count a killed primary as healthy, call it demoted, or show the tag
     member('b', null, { state: 'unknown', role: 'demoted' }),
     member('c', 'a', drained),
   ]);
-  await shows(page.getByRole('main'), /^Degraded.*2 of 3.*Former primary.*zone: east/);
+  await shows(page.getByRole('main'), /2 of 3.*Former primary.*zone: east/);
   expect(await page.getByRole('main').textContent()).not.toMatch(/demoted|nofailover/);
 });
 
@@ -176,4 +178,61 @@ it('keeps the login over a reload, and stores only a session that the logout end
   expect(await read()).toBe(200);
   await click('Log out');
   await expect.poll(read, PATIENCE).toBe(401);
+});
+
+it('says that the login has ended when the daemon has forgotten its session', async () => {
+  await click('Log in');
+  await logIn(page, ADMIN);
+  await shows(labelled('Login'), 'User dba');
+  await page.clock.install();
+  await page.reload();
+  await click('Pause');
+  // Otherwise the page could notice the end by itself, before the request.
+  await page.clock.pauseAt(Date.now() + 2000);
+  const session = await page.evaluate<string>('Object.values(sessionStorage).join()');
+  await ask('DELETE', '/api/db/session', undefined, { 'tenure-session': session });
+  await page.getByRole('dialog').getByRole('button', { name: 'Pause' }).click();
+  await shows(page.getByRole('alert'), /^Your login has ended, so nothing was done\. Log in again/);
+  expect(scene.configs).toEqual([]);
+  await page.clock.resume();
+  await click('Log in');
+  await logIn(page, ADMIN);
+  await page.getByRole('alert').waitFor({ state: 'detached' });
+});
+
+it('withdraws the dry run of a switchover after a failover', async () => {
+  await page.route('**/switchover/plan*', (route) => {
+    const [leader, candidate] = json.leader?.name === 'a' ? ['a', 'b'] : ['b', 'a'];
+    const reason = `${candidate} would follow ${leader}`;
+    return route.fulfill({ json: { possible: true, leader, candidate, reason, members: [] } });
+  });
+  const confirm = page.getByRole('button', { name: 'Switch over' });
+  await click('Log in');
+  await logIn(page, ADMIN);
+  await click('Switchover');
+  await shows(page.getByRole('dialog'), 'is possibleb would follow a');
+  json = status([member('a', 'b'), member('b', null)], { leader: { name: 'b', leaseLeftMs: 1 } });
+  await shows(page.getByRole('dialog'), 'It was a, and is now b.');
+  expect(await page.locator('dialog .good').count()).toBe(0);
+  expect(await confirm.isDisabled()).toBe(true);
+  await click('Check again');
+  await shows(page.getByRole('dialog'), 'is possiblea would follow b');
+  expect(await confirm.isEnabled()).toBe(true);
+});
+
+it('shows a result after a reload too, covers nothing with it, and lets it expire', async () => {
+  const restarted = action({ kind: 'restart', result: 'succeeded', text: 'b was restarted.' });
+  json = { ...json, actions: [action(), restarted] };
+  await page.reload();
+  await shows(labelled('Outcome'), /Failed b was not reinitialized.*Done b was restarted/);
+  const [outcome, below] = await Promise.all(
+    [labelled('Outcome'), page.locator('.grid')].map((one) => one.boundingBox()),
+  );
+  expect(outcome && outcome.y + outcome.height).toBeLessThanOrEqual(below?.y ?? 0);
+  json = { ...json, actions: [action(), { ...restarted, endedAt: hoursAgo(0.02) }] };
+  await shows(labelled('Outcome'), /^Failed(?!.*Done)/);
+  await click('Dismiss');
+  await page.reload();
+  await shows(labelled('Recent actions'), /Failed b was not reinitialized.*Done b was restarted/);
+  expect(await labelled('Outcome').textContent()).toBe('');
 });
