@@ -14,6 +14,7 @@ import { currentUserName } from '../base/users/account.ts';
 import { repositoriesOf, repositoryPath } from '../config/backup.ts';
 import type { Config } from '../config/config.ts';
 import { readSystemIdentifier } from '../postgres/wal/controlbytes.ts';
+import { lastingPushError } from './archiver.ts';
 import { readCatalog } from './catalog.ts';
 import { optionOf, PgBackRest, sectionOf } from './pgbackrest.ts';
 import { isFormerSystem } from './stanza.ts';
@@ -30,6 +31,8 @@ export interface AccessOptions {
   /** The cluster has backups, so a member that sees no stanza does not share the repository. */
   readonly expectsStanza?: boolean;
   readonly limitMs?: number;
+  /** Also report why this member's archiver fails. A repository that can be read may still refuse a file. */
+  readonly withArchiver?: boolean;
 }
 
 /** Null: all repositories are usable, or backups are off. Never rejects. */
@@ -43,16 +46,25 @@ export async function backupProblem(clock: Clock, config: Config): Promise<strin
 export async function repositoryProblem(
   clock: Clock,
   config: Config,
-  { expectsStanza = false, limitMs = LIMIT_MS }: AccessOptions = {},
+  { expectsStanza = false, limitMs = LIMIT_MS, withArchiver = false }: AccessOptions = {},
 ): Promise<string | null> {
   const stop = new AbortController();
   const task = { clock, signal: stop.signal, progress: () => undefined };
   // A program that waits for a dead mount may not end, so it is not awaited.
   const late = clock.wait(limitMs, stop.signal).then(() => noAnswer(limitMs));
-  return await Promise.race([examine(task, config, expectsStanza), late])
-    .catch(messageOf)
+  const examined = examine(task, config, expectsStanza).then(async (problem) => {
+    if (problem !== null || !withArchiver) return problem;
+    const error = await lastingPushError(config, clock.wall().getTime());
+    return error && (await withTool(config, async (tool) => tool.mask(error)));
+  });
+  return await Promise.race([examined, late])
+    .catch((error: NodeJS.ErrnoException) => (error.code === 'ENOSPC' ? noRoom() : messageOf(error)))
     .finally(() => stop.abort());
 }
+
+/** The check itself writes only there. */
+export const noRoom = (): string =>
+  `the backup repository cannot be checked, because ${tmpdir()} is full`;
 
 export const noAnswer = (limitMs: number): string =>
   `the backup repository does not answer within ${limitMs / 1000} s`;

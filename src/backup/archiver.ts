@@ -1,5 +1,7 @@
 /** Whether the primary archives its WAL. No backup can finish otherwise, and pgBackRest only reports a timeout. */
 import { readFile, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import { entriesOf } from '../base/files.ts';
 import { allProcesses, processTitle, signalProcess } from '../base/proc.ts';
 import { pollUntil } from '../base/wait.ts';
 import { archiveOutputFile } from '../config/backup.ts';
@@ -15,6 +17,8 @@ export const RESTART_PENDING =
 
 const RETRY_MS = 10_000;
 const POLL_MS = 200;
+/** An archiver that fails tries again every minute. */
+const RECENT_MS = 90_000;
 
 const MODE = `SELECT current_setting('archive_mode') AS running,
   (SELECT lower(setting) FROM pg_file_settings WHERE name = 'archive_mode' ORDER BY seqno DESC LIMIT 1) AS configured`;
@@ -30,6 +34,17 @@ export function archiveOutputAt(config: Config): Promise<number> {
     ({ mtimeMs }) => mtimeMs,
     () => 0,
   );
+}
+
+/** The error of the default archive_command, if a file that was waiting then still waits. It may contain a secret. */
+export async function lastingPushError(config: Config, wallMs: number): Promise<string | null> {
+  const printedAt = await archiveOutputAt(config);
+  if (wallMs - printedAt > RECENT_MS) return null;
+  const folder = join(config.postgresql.data_dir, 'pg_wal/archive_status');
+  const [oldest] = (await entriesOf(folder)).filter((name) => name.endsWith('.ready')).sort();
+  const waiting = oldest && (await stat(join(folder, oldest)).catch(() => null));
+  if (!waiting || waiting.mtimeMs > printedAt) return null;
+  return reportedError(await readFile(archiveOutputFile(config), 'utf8')) ?? null;
 }
 
 /** Null: WAL is archived. */

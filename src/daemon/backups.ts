@@ -145,15 +145,16 @@ export class Backups {
 
   async diagnose(): Promise<Diagnostics['backup']> {
     if (!this.#wanted) return { enabled: false, problem: { known: true, value: null } };
-    const { repositoryProblem, noAnswer } = await import('../backup/access-check.ts');
+    const { repositoryProblem, noAnswer, noRoom } = await import('../backup/access-check.ts');
     const [problem = { known: true, value: null } as const, secondProblem] = await Promise.all(
       repositoriesOf(this.#config).map(async (config, index) => {
         const value = await repositoryProblem(this.#options.clock, config, {
           expectsStanza: Boolean(this.#repositories[index]?.service.status()?.last),
           limitMs: DIAGNOSIS_MS,
+          withArchiver: true,
         });
-        const isLate = value === noAnswer(DIAGNOSIS_MS);
-        return isLate ? ({ known: false, why: value } as const) : ({ known: true, value } as const);
+        const isOpen = value === noAnswer(DIAGNOSIS_MS) || value === noRoom();
+        return isOpen ? ({ known: false, why: value } as const) : ({ known: true, value } as const);
       }),
     );
     return { enabled: true, problem, ...(secondProblem && { secondProblem }) };

@@ -57,7 +57,7 @@ export class Schedule {
     const settled = isSettled(status);
     const settledAt = this.#leader.since(settled ? `${status.leader?.name}` : '', at);
     const configuredAt = this.#configuration.since(
-      situation.configuration + refusalsIn(status) + brokenStreamsIn(status),
+      situation.configuration + refusalsIn(status) + symptomsIn(status),
       at,
     );
     const serversAt = this.#servers.since(serversOf(status), at);
@@ -167,9 +167,10 @@ function refusalsIn({ members }: ClusterStatus): string {
   return states.filter((state) => state !== '' && !state.startsWith('53')).join();
 }
 
-/** A standby that runs and does not stream may be refused, which only its login can show. */
-function brokenStreamsIn({ faults = [] }: ClusterStatus): string {
-  return faults.flatMap(({ id, member }) => (id === 'failover.not-streaming' ? member : [])).join();
+/** The faults whose cause only a collection can show, by a login or by a look at the repository. */
+function symptomsIn({ faults = [] }: ClusterStatus): string {
+  const symptoms = faults.filter(({ id }) => ['failover.not-streaming', 'archive.failing'].includes(id));
+  return symptoms.map(({ id, member }) => `${id} ${member}`).join();
 }
 
 /** The cheap facts whose change makes diagnostics outdated. */

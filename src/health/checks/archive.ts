@@ -75,10 +75,13 @@ function failing(facts: Facts, member: string, problem: string): Finding {
     impact: `${IMPACT} The waiting files fill the disk.`,
     remedy: [
       ...inspectProcess(member, problem),
-      step(
-        `Find the command's error in the logs of PostgreSQL and the daemon on ${member}. Repair the archive, or correct archive_command`,
-        editConfig(facts),
-      ),
+      // With tenure.backup, the command is Tenure's own.
+      backupOf(facts)
+        ? step(`Repair the backup repository. The log of ${member} has pgBackRest's error.`)
+        : step(
+            `Find the command's error in the logs of PostgreSQL and the daemon on ${member}. Repair the archive, or correct archive_command`,
+            editConfig(facts),
+          ),
     ],
   };
 }
