@@ -58,7 +58,9 @@ export async function repositoryProblem(
     return error && (await withTool(config, async (tool) => tool.mask(error)));
   });
   return await Promise.race([examined, late])
-    .catch((error: NodeJS.ErrnoException) => (error.code === 'ENOSPC' ? noRoom() : messageOf(error)))
+    .catch((error: NodeJS.ErrnoException) =>
+      error.code === 'ENOSPC' ? noRoom() : messageOf(error),
+    )
     .finally(() => stop.abort());
 }
 

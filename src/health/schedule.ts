@@ -57,7 +57,7 @@ export class Schedule {
     const settled = isSettled(status);
     const settledAt = this.#leader.since(settled ? `${status.leader?.name}` : '', at);
     const configuredAt = this.#configuration.since(
-      situation.configuration + refusalsIn(status) + symptomsIn(status),
+      [situation.configuration, settingsOf(status), refusalsIn(status), symptomsIn(status)].join(),
       at,
     );
     const serversAt = this.#servers.since(serversOf(status), at);
@@ -161,6 +161,11 @@ function isSettled({
   return etcd.reachable && serves(leader?.name) && serves(source) && rests && !moves;
 }
 
+/** What SQL can change on the primary, without Tenure. */
+function settingsOf({ members, leader }: ClusterStatus): string | undefined {
+  return members.find(({ name }) => name === leader?.name)?.resources?.limits?.settingsStamp;
+}
+
 /** The daemons' own logins that are refused. A shortage comes and goes, and a collection would add to it. */
 function refusalsIn({ members }: ClusterStatus): string {
   const states = members.map(({ resources }) => resources?.failedLogin?.sqlState ?? '');
@@ -169,7 +174,9 @@ function refusalsIn({ members }: ClusterStatus): string {
 
 /** The faults whose cause only a collection can show, by a login or by a look at the repository. */
 function symptomsIn({ faults = [] }: ClusterStatus): string {
-  const symptoms = faults.filter(({ id }) => ['failover.not-streaming', 'archive.failing'].includes(id));
+  const symptoms = faults.filter(({ id }) =>
+    ['failover.not-streaming', 'archive.failing'].includes(id),
+  );
   return symptoms.map(({ id, member }) => `${id} ${member}`).join();
 }
 

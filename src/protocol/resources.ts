@@ -85,6 +85,8 @@ export const limits = () =>
     busiest: z.object({ role: z.string(), database: z.string(), sessions: z.number() }).nullable(),
     /** autovacuum_freeze_max_age and autovacuum_multixact_freeze_max_age. */
     freezeAge: z.object({ xid: z.number(), multixact: z.number() }),
+    /** It changes with a reload, and with the privileged roles, the subscriptions and the defaults of databases. Absent: unknown. */
+    settingsStamp: z.string().optional(),
     /** The oldest of those that are past one of these ages. */
     oldDatabases: z.array(
       z.object({

@@ -55,6 +55,11 @@ it('tries the logins when a standby stops streaming', () => {
   expect(collections(200, (second) => (second < 100 ? {} : { status })).logins).toEqual([15, 105]);
 });
 
+it('collects when SQL has changed a role or a setting on the primary', () => {
+  const status = statusWith({ primary: { resources: { limits: { settingsStamp: 'new' } } } });
+  expect(collections(200, (second) => (second < 100 ? {} : { status })).logins).toEqual([15, 105]);
+});
+
 it.each<Changes>([
   { status: { state: 'failover_in_progress' } },
   { status: { procedure: { running: true } } },

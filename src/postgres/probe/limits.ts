@@ -7,6 +7,16 @@ import { UNWRITABLE_SQL } from './unwritable-databases.ts';
 
 const MOST_PIDS = 3;
 
+/**
+ * Changes when somebody alters what the costly checks read. It is made of the rows' transaction IDs, so it reveals no
+ * password. Ordinary roles are left out, because some sites create and drop them all the time.
+ */
+const SETTINGS_STAMP = `(SELECT md5(pg_conf_load_time() || coalesce(string_agg(xid, ',' ORDER BY xid), '')) FROM (
+  SELECT xmin::text AS xid FROM pg_authid WHERE rolsuper OR rolreplication
+  UNION ALL SELECT xmin::text FROM pg_subscription
+  UNION ALL SELECT xmin::text FROM pg_db_role_setting
+    WHERE setrole = 0 OR setconfig::text ~ 'synchronous_commit|isolation') changed)`;
+
 /** Apart from the monitoring query, because it waits for locks on pg_database. A plain VACUUM holds no horizon. */
 export const LIMITS_SQL = `WITH
   activity AS MATERIALIZED (SELECT pid, datid, usesysid, application_name, backend_type, backend_xid, backend_xmin,
@@ -28,6 +38,7 @@ SELECT json_build_object(
     FROM activity JOIN pg_database d ON d.oid = datid WHERE backend_type = 'client backend' AND usesysid IS NOT NULL
     GROUP BY usesysid, datname ORDER BY count(*) DESC LIMIT 1),
   'freezeAge', to_json(forced),
+  'settingsStamp', ${SETTINGS_STAMP},
   'oldDatabases', (SELECT coalesce(json_agg(d), '[]') FROM (
     SELECT datname AS name, datallowconn AS "allowsConnections", age(datfrozenxid) AS xid, mxid_age(datminmxid) AS multixact
     FROM pg_database WHERE datconnlimit <> -2
