@@ -47,7 +47,8 @@ export async function repairs(doctor: Doctor, id: string, repair: Repair): Promi
   });
 }
 
-const PROGRAMS: Readonly<Record<string, string>> = {
+/** By its unit, a word in the command of each service. */
+export const PROGRAMS: Readonly<Record<string, string>> = {
   'tenure@main': 'bin/tenure',
   'tenure-machine': 'serve-machine',
   'tenure-etcd': 'tenure-etcd',

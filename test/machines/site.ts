@@ -200,6 +200,10 @@ export class TestMachine {
     }
   }
 
+  runs(word: string): boolean {
+    return this.#wanted.get(this.#commandWith(word))?.isAlive() === true;
+  }
+
   signal(word: string, signal: NodeJS.Signals): void {
     this.#wanted.get(this.#commandWith(word))?.signal(signal);
   }

@@ -1,4 +1,4 @@
-/** A webhook receiver on loopback. */
+/** A webhook receiver, by default on loopback. */
 import { once } from 'node:events';
 import { createServer, type IncomingHttpHeaders, type RequestListener } from 'node:http';
 import { createServer as createTlsServer, type ServerOptions } from 'node:https';
@@ -16,7 +16,7 @@ export interface Receiver {
   close(): void;
 }
 
-export async function startReceiver(tls?: ServerOptions): Promise<Receiver> {
+export async function startReceiver(tls?: ServerOptions, host = '127.0.0.1'): Promise<Receiver> {
   const listener: RequestListener = async (request, response) => {
     const body = await text(request).catch(() => '');
     receiver.requests.push({ line: `${request.method} ${request.url}`, headers: request.headers });
@@ -24,9 +24,9 @@ export async function startReceiver(tls?: ServerOptions): Promise<Receiver> {
     if (receiver.answer !== 'never') response.writeHead(receiver.answer).end(receiver.body);
   };
   const server = tls ? createTlsServer(tls, listener) : createServer(listener);
-  await once(server.listen(0, '127.0.0.1'), 'listening');
+  await once(server.listen(0, host), 'listening');
   const receiver: Receiver = {
-    url: `${tls ? 'https' : 'http'}://127.0.0.1:${(server.address() as AddressInfo).port}`,
+    url: `${tls ? 'https' : 'http'}://${host}:${(server.address() as AddressInfo).port}`,
     requests: [],
     messages: [],
     answer: 200,
