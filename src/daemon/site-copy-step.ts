@@ -3,6 +3,7 @@
  * Pure. The members wait with PostgreSQL stopped and their data in place. One of them clones the primary site and
  * becomes the leader, and the others then clone it, one at a time.
  */
+import { isPeer } from '../core/model/release.ts';
 import { type ClusterView, isPaused, type Member, type SiteCopy } from '../core/model/cluster.ts';
 import { asksForStandbyCluster } from '../core/model/settings.ts';
 
@@ -126,15 +127,15 @@ function asFirst(facts: SiteCopyFacts, others: readonly Member[]): SiteCopyStep 
   const candidates = order.members.flatMap(
     (one) => view.members.find((member) => member.name === one && !member.tags.nofailover) ?? [],
   );
-  // A daemon of 0.5.0 deletes its data at once, and shows nostream while it waits for the first of the list.
+  // A member without data has nothing to lose, so it goes first unless it cannot stream.
   const first = candidates.find((one) => isEmpty(one) && !one.tags.nostream) ?? candidates[0];
   if (first === undefined) return wait('every running member has the tag nofailover');
   if (first.name !== name) return wait(`${first.name} is cloned first`);
   const active = candidates.find((one) => one.name !== name && isActive(one));
   if (active !== undefined) return wait(`${active.name} has not stopped`);
-  // An older key may be that of such a daemon, which publishes nothing while it deletes.
+  // A key from before the order proves nothing, and a daemon of a refused release may delete its data without a word.
   const holds = (one: Member): boolean =>
-    one.state === 'stopped' && !isEmpty(one) && one.modRevision > revisionOf(view);
+    isPeer(one) && one.state === 'stopped' && !isEmpty(one) && one.modRevision > revisionOf(view);
   return { do: 'replace', leader: null, hasOtherCopy: others.some(holds) };
 }
 

@@ -3,6 +3,8 @@
  * files are interfaces, which the daemon and the simulator implement.
  */
 
+import { THIS_RELEASE } from '../base/version.ts';
+import { startRefusal } from '../core/model/release.ts';
 import type { Clock } from '../base/clock.ts';
 import type { Log } from '../base/log/log.ts';
 import { Measures } from '../base/measures.ts';
@@ -112,7 +114,7 @@ export class Runtime {
   #stopRequested = false;
   #whileStopped: (() => Promise<void>) | undefined;
   /** The check for another daemon with this name has passed. It runs at the first successful read of etcd. */
-  #nameChecked = false;
+  #isAdmitted = false;
   readonly #problems = new WarnOnce((text) => this.#options.log('warning', text));
   readonly #callbacks: CallbackTracker;
 
@@ -432,7 +434,7 @@ export class Runtime {
     if (postgres.sql.known && !this.#jobs.running) this.#options.onServerSeen?.(postgres.sql.value);
     if (!cluster.known) return null;
     const { identity, peers, nodeState, log } = this.#options;
-    if (!this.#nameChecked) {
+    if (!this.#isAdmitted) {
       const stopped = postgres.postmaster.kind === 'none' && !this.status.postgres?.sql.known;
       const duplicate = await checkDuplicateName(
         cluster.value,
@@ -441,8 +443,11 @@ export class Runtime {
         nodeState,
         stopped,
       );
-      if (duplicate !== null) return duplicate;
-      this.#nameChecked = true;
+      const mayRunPrimary = postgres.postmaster.kind !== 'none' && !postgres.standbySignal;
+      const own = { ...THIS_RELEASE, name: identity.name, mayRunPrimary };
+      const refusal = duplicate ?? startRefusal(cluster.value, own);
+      if (refusal !== null) return refusal;
+      this.#isAdmitted = true;
       const plan = this.requests.adopt(cluster.value, identity.name);
       if (plan !== null) log('info', `a restart is scheduled for ${plan.at}`);
     }

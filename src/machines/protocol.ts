@@ -1,5 +1,7 @@
 /** The requests that the machine service answers, and their client. */
 
+import { UNKNOWN_RELEASE, UPDATE_PATHS } from '../core/model/release.ts';
+import { releaseRefusal } from '../base/version.ts';
 import { X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import type { RequestOptions } from 'node:https';
@@ -8,6 +10,7 @@ import * as z from 'zod';
 import { messageOf } from '../base/errors.ts';
 import { bodyOf, sendRequest } from '../base/net/http.ts';
 import type { Address } from '../config/schema/address.ts';
+import type { Known } from '../core/model/known.ts';
 import { poolName } from '../protocol/machine-services.ts';
 import { hostPort, type Layout } from './layout.ts';
 import { needsSchema } from './postgres/needs.ts';
@@ -28,17 +31,31 @@ const REQUEST_MS = 20_000;
 export const INSPECTION_MS = 30 * 60_000;
 const STATUS_MS = 2000;
 
+/** What a machine or a site says about its release. Absent: unknown. */
+export const releaseSchema = z.object({ version: z.string(), oldestPeer: z.string().optional() });
+
+/**
+ * Checks the release of another machine or site before its answer is used. One that states no release passes if its
+ * answer has every field that this release requires.
+ * @returns the answer, or a clause that follows the other side's name
+ * @throws ZodError an accepted release has sent an invalid answer
+ */
+export function acceptedAnswer<T>(schema: z.ZodType<T>, body: unknown): Known<T> {
+  const { release } = z.object({ release: releaseSchema.optional() }).parse(body);
+  const refusal = release
+    ? releaseRefusal(release)
+    : !schema.safeParse(body).success && UNKNOWN_RELEASE;
+  return refusal
+    ? { known: false, why: `${refusal}; ${UPDATE_PATHS}` }
+    : { known: true, value: schema.parse(body) };
+}
+
 export const applicationSchema = z.object({
   secret: z.string().max(64),
   applicant: applicantSchema,
-  /** Absent: an earlier release, which writes its own pg_hba. */
-  followsConfig: z.boolean().optional(),
-  /** Absent: an earlier release, which would ignore the other site. */
-  knowsSites: z.boolean().optional(),
+  release: releaseSchema.optional(),
   /** With `init --standby-of`: the name of the site that the applicant founds. */
   site: z.string().regex(NAME).optional(),
-  /** It waits for {@link INSPECTION_MS}, which an earlier release does not. */
-  waits: z.boolean().optional(),
   /** With `join --adopt`: the system identifier of the applicant's running member. */
   system: z.string().max(32).optional(),
   /** Ports on which the applicant listens, to be tested from the cluster's side. */
@@ -54,7 +71,7 @@ export const offerSchema = z.object({
   postgresVersion: z.int(),
   /** The size of the default tablespace. Absent: unknown. */
   databaseBytes: z.number().optional(),
-  /** Absent for a witness, and from an earlier release. */
+  /** Absent for a witness, for an adopted member, and in the test of the ports. */
   needs: needsSchema.optional(),
   /** Describes an open major upgrade. */
   upgrade: z.string().optional(),
@@ -63,7 +80,7 @@ export const offerSchema = z.object({
   needed: z.array(z.object({ host: z.string(), port: z.int(), what: z.string() })),
   /** Those of `listening` that the cluster could not reach. */
   unreachable: z.array(z.int()),
-  knowsSites: z.boolean().optional(),
+  release: releaseSchema.optional(),
 });
 
 /** The PEM files of an external etcd. */
@@ -133,7 +150,6 @@ export const statusSchema = z.object({
   stalePasswordsAgeMs: z.number().optional(),
   /** Why its etcd member is kept from starting. */
   etcdFault: z.string().nullish(),
-  knowsSites: z.boolean().optional(),
 });
 
 export type Application = z.infer<typeof applicationSchema>;
@@ -191,9 +207,10 @@ export async function askDatabaseMachine<T>(
         ? undefined
         : new Error('it is a witness; name a database machine instead'),
   };
-  return schema.parse(
-    await post(options, body, REQUEST_MS + ('waits' in body ? INSPECTION_MS : 0)),
-  );
+  const timeoutMs = REQUEST_MS + (path === '/inspect' ? INSPECTION_MS : 0);
+  const answer = acceptedAnswer(schema, await post(options, body, timeoutMs));
+  if (!answer.known) throw new Error(`${contact.host} ${answer.why}`);
+  return answer.value;
 }
 
 /** Null: the machine's service does not answer. */

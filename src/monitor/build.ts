@@ -199,6 +199,7 @@ function memberStatus(
     ...(member.slow && hasLease(collected.snapshot, member) && { slow: true }),
     observedAt: isoTime(collected, sampledAt(member)),
     pendingRestart: (report ?? key)?.pendingRestart ?? false,
+    ...(key?.tenure?.refusal && key.leaseId !== null && { refusedRelease: key.tenure.refusal }),
     ...(key?.tenure?.outdated && { outdated: key.tenure.outdated }),
     ...(drained && { drained: { since: drained.since } }),
     health: report === null && role === 'demoted' ? afterReplacement(health) : health,

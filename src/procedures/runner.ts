@@ -1,5 +1,6 @@
 /** Runs a maintenance procedure: observe, take the next step, record it in etcd, act. */
 
+import { releaseRefusals } from '../core/model/release.ts';
 import { messageOf } from '../base/errors.ts';
 import type { ClusterView } from '../core/model/model.ts';
 import { procedureLine } from '../core/model/procedure.ts';
@@ -92,6 +93,8 @@ async function approve<Facts, State, Action>(
   view: ClusterView,
 ): Promise<State> {
   const { terminal } = session;
+  const [refusal] = releaseRefusals(view.members);
+  if (refusal !== undefined) throw new CtlError(`${refusal}. Nothing was changed.`);
   const facts = await definition.observe(view);
   let plan = await definition.plan(facts);
   const changes = definition.roleChanges?.(facts) ?? [];

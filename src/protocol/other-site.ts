@@ -25,9 +25,9 @@ export const otherSiteSchema = () =>
     name: z.string(),
     /** This site is configured as the primary site. */
     isPrimaryHere: z.boolean(),
-    /** `primary`, `standby`, `stopped`, `drill` or `unconfirmed`. Release 0.5.0 omits both. */
-    role: z.string().optional(),
-    /** Also absent while the other site does not answer. */
+    /** `primary`, `standby`, `stopped`, `drill` or `unconfirmed`. */
+    role: z.string(),
+    /** Absent while the other site does not answer. */
     otherRole: z.string().optional(),
     state: z.enum([
       'streaming',

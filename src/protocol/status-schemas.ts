@@ -211,6 +211,8 @@ export const member = () =>
     /** When the values were observed. */
     observedAt: text(),
     pendingRestart: z.boolean(),
+    /** Present if its release of Tenure is more than one from that of the reporting daemon. It continues the member's name. */
+    refusedRelease: z.string().optional(),
     /** Present while PostgreSQL runs other files than are installed. */
     outdated: z
       .object({

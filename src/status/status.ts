@@ -5,7 +5,7 @@
 
 import type { Clock } from '../base/clock.ts';
 import type { Measures } from '../base/measures.ts';
-import { PATRONI_PROTOCOL_VERSION, TENURE_VERSION } from '../base/version.ts';
+import { PATRONI_PROTOCOL_VERSION, THIS_RELEASE } from '../base/version.ts';
 import { type EtcdResetMemory, NO_ETCD_RESET } from '../core/dcs-reset/detection.ts';
 import { promotionObstacle } from '../core/election/own-obstacle.ts';
 import { hadCrashLoop } from '../core/leader/crashes.ts';
@@ -586,14 +586,9 @@ export class Status implements StatusSource {
     ];
     const collations = this.sortOrder.published();
     return {
-      version: TENURE_VERSION,
+      ...THIS_RELEASE,
       standbyCluster: now.settings.standbyCluster,
       ...(now.settings.takeover && { takeover: true }),
-      fastForward: true,
-      maintenance: true,
-      failoverSlots: true,
-      siteRoles: true,
-      restLogin: true,
       usableSlots: this.#usableSlots,
       missing: missing.slice(0, PUBLISHED_MISSING),
       ...(collations && { collations }),

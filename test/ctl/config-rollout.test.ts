@@ -40,7 +40,7 @@ const running = (config_revision: number) => ({ state: 'running', tenure: { conf
 
 async function editWith(prepare: (scene: Scene) => void) {
   const scene = await Scene.of();
-  await scene.change('members/n2', { tenure: { version: '1', maintenance: true } });
+  await scene.change('members/n2', { tenure: { version: '1' } });
   prepare(scene);
   const code = scene.run('edit-config', '--force', '-s', 'maximum_lag_on_failover=12345');
   await drive(scene, code);

@@ -67,7 +67,7 @@ export const ADVICE: readonly string[] = ids(`
   poolers.prepared-statements poolers.roles-missing poolers.route-unchecked poolers.session-mode
   poolers.setting-changed poolers.stale-password poolers.starved
   poolers.unidentified poolers.wait-timeout rewind.fails-after-login rewind.not-installed rewind.pgpass-unwritable rewind.program-fails
-  services.path-fails services.ports-closed settings.version-too-new sites.former-data sites.two-primaries slots.consumers-wait slots.sync-login
+  services.path-fails services.ports-closed settings.version-too-new software.refused-release sites.former-data sites.two-primaries slots.consumers-wait slots.sync-login
   timing.clock timing.watchdog`);
 
 /** Commands that show something, or open an editor. */

@@ -24,7 +24,7 @@ async function runDuring(
 ) {
   const scene = await Scene.of();
   for (const name of ['n1', 'n2', 'n3'])
-    await scene.change(`members/${name}`, { tenure: { version: '0.3.0', maintenance: true } });
+    await scene.change(`members/${name}`, { tenure: { version: '1' } });
   const start = scene.clock.now();
   const elapsed = () => scene.clock.now() - start;
   scene.reply = (name, request) => {

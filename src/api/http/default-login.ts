@@ -23,11 +23,12 @@ export function accessFor(
 }
 
 /**
- * Whether the caller is on the machine of a member whose daemon knows no default login. Its reports, scans and
- * notifications must go on working. Its own API admits the same requests from anyone, so this opens nothing further.
+ * Whether the caller is on the machine of a member whose daemon knows no default login. That login came together with
+ * `oldestPeer`. Such a daemon's failsafe requests, reports and notifications must go on working. Its own API admits the
+ * same requests from anyone, so this opens nothing further.
  */
 function awaitsUpdate(access: Access, caller: Caller, view: ClusterView | null): boolean {
-  const members = view?.members.filter(({ tenure }) => tenure !== null && !tenure.restLogin) ?? [];
+  const members = view?.members.filter(({ tenure }) => tenure !== null && !tenure.oldestPeer) ?? [];
   const addresses = members.flatMap(({ apiUrl }) => addressesOfUrl(apiUrl, access.addressesOf));
   return addresses.length > 0 && isAmong(addresses, caller.address);
 }

@@ -4,6 +4,7 @@
  * new LSN, so a failed attempt costs only time.
  */
 
+import { isPeer } from '../model/release.ts';
 import { formatLsn } from '../model/lsn.ts';
 import type { Memory } from '../model/memory.ts';
 import type { ClusterView, Decision, Observation, Upstream } from '../model/model.ts';
@@ -27,7 +28,7 @@ export interface WalSource {
 
 /** Other members neither fetch WAL nor serve as a source: Patroni's timeline numbers do not identify a history. */
 export function supportsFastForward(name: string, cluster: ClusterView): boolean {
-  return memberNamed(cluster, name)?.tenure?.fastForward === true;
+  return isPeer(memberNamed(cluster, name));
 }
 
 /** Null: the last attempt has ended, and the next one is not due yet. */

@@ -1,5 +1,6 @@
 /** Lists the failover candidates of a leader that is about to step down. */
 
+import { isPeer } from '../model/release.ts';
 import { sortsDifferently } from '../model/collations.ts';
 import { isDamaged } from '../model/damage.ts';
 import type { ClusterView } from '../model/model.ts';
@@ -92,7 +93,7 @@ export function candidatesOutsideSync(cluster: ClusterView, leader: string): rea
   const listed = cluster.members.filter(({ name }) => isSynchronous(name, cluster));
   return cluster.members
     .filter((member) => member.name !== leader && !listed.includes(member) && mayLead(member))
-    .filter(({ state, tenure }) => state === 'running' && tenure?.fastForward)
+    .filter((member) => member.state === 'running' && isPeer(member))
     .filter(({ timeline }) => timeline !== null && listed.some((one) => one.timeline === timeline))
     .map(({ name }) => name);
 }

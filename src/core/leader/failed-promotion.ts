@@ -1,4 +1,5 @@
 /** Rules for a member that has won the leader key and fails to become the primary. */
+import { isPeer } from '../model/release.ts';
 import { mayLead } from '../election/candidacy.ts';
 import { requestedFailover } from '../election/requested-candidate.ts';
 import { failoverPossible } from '../election/successors.ts';
@@ -22,8 +23,8 @@ export function anotherCanBePromoted({
   const others = cluster.members.filter((one) => one.name !== name && one.state === 'running');
   // The candidate of a manual failover needs neither /sync nor votes.
   if (others.some((one) => one.name === requestedFailover(cluster) && mayLead(one))) return true;
-  const mayWin = ({ name, tenure }: Member): boolean =>
-    syncEligibility(name, { settings, cluster }) !== 'no' || tenure?.fastForward === true;
+  const mayWin = (member: Member): boolean =>
+    syncEligibility(member.name, { settings, cluster }) !== 'no' || isPeer(member);
   const voters = others.filter((one) => includesName(electors(sync), one.name));
   return voters.length >= sync.quorum && others.some((one) => mayLead(one) && mayWin(one));
 }

@@ -82,37 +82,31 @@ export interface SiteTimelines {
 /** The `tenure` object in the member key. Unknown fields of newer versions are ignored. */
 export interface TenureRecord extends DamageReport, DegradationReport {
   readonly version: string;
+  /** The oldest version that its release works with. Absent: it states none. */
+  readonly oldestPeer?: string;
+  /** Why this release does not work with the member's. It is set when the key is read, and is not stored. */
+  readonly refusal?: string;
   /** Identifies the data directory. It changes with every initdb and clone (rule S5). */
   readonly incarnation: string | null;
   /** The member's PostgreSQL recently kept crashing as the primary. */
   readonly crashLoop?: true;
-  /** Whether the member runs in a standby cluster. Absent if its version does not support them. */
+  /** Whether the member runs in a standby cluster. */
   readonly standbyCluster?: boolean;
-  /** The member supports takeovers and has read `tenure.takeover_after`. */
+  /** The member has read `tenure.takeover_after`. */
   readonly takeover?: true;
-  /** The member can fetch missing WAL from another standby, and takes part in elections while outside `/sync`. */
-  readonly fastForward?: true;
-  /** The member follows `tenure/drained/` and the `withoutReads` of a procedure. */
-  readonly maintenance?: true;
-  /** The member sets up the synchronization of failover slots. */
-  readonly failoverSlots?: true;
-  /** The member knows drills, and keeps its data during the clone of its site. */
-  readonly siteRoles?: true;
-  /** The member's REST API has the default login, and the member sends that login to the others. */
-  readonly restLogin?: true;
-  /** The logical slots that would survive its promotion. Absent: its version neither reports nor considers them. */
+  /** The logical slots that would survive its promotion. */
   readonly usableSlots?: readonly string[];
-  /** Some of what the data or the settings need and its machine lacks. Absent: its version neither reports nor considers that. */
+  /** Some of what the data or the settings need and its machine lacks. */
   readonly missing?: readonly string[];
-  /** The collation versions that its PostgreSQL provides. Absent: they have not been read, or its version does not report them. */
+  /** The collation versions that its PostgreSQL provides. Absent: they have not been read. */
   readonly collations?: Readonly<Record<string, string>>;
   /** The standby needs a restart to copy logical slots. */
   readonly slotCopy?: 'waiting' | 'restarting';
-  /** Absent: replay runs freely, or its version does not report this. */
+  /** Absent: replay runs freely. */
   readonly replay?: ReplayObstacle;
-  /** Why this standby will not stream soon. Absent: it may, or its version does not report this. */
+  /** Why this standby will not stream soon. Absent: it may. */
   readonly streamObstacle?: StreamObstacle;
-  /** Absent: nothing is known to prevent a promotion, or its version does not report this. */
+  /** Absent: nothing is known to prevent a promotion. */
   readonly promotionObstacle?: PromotionObstacle;
   /** The damage that keeps its PostgreSQL from starting. */
   readonly unusable?: string;

@@ -1,5 +1,6 @@
 /** Which permanent logical slots a member keeps, and which copies must not survive its promotion. */
 
+import { isPeer } from '../model/release.ts';
 import type { LogicalStatus } from '../model/cluster.ts';
 import type { LogicalSlotsTask } from '../model/logical-slots.ts';
 import { formatLsn } from '../model/lsn.ts';
@@ -56,7 +57,7 @@ export function logicalTask(situation: Situation, sql: SqlFacts): LogicalSlotsTa
     .filter(({ name, state }) => name !== observation.name && ANSWERS_SOON.includes(state))
     .flatMap((member) => upstreamOf(member) ?? []);
   const createsFailover = cluster.members.every(
-    ({ tenure, leaseId }) => tenure?.failoverSlots || leaseId === null,
+    (one) => isPeer(one) || one.leaseId === null,
   );
   return {
     role,

@@ -38,8 +38,8 @@ function memberObstacle({ members }: ClusterView, leader: string): string | null
   const running = members.filter(({ leaseId }) => leaseId !== null);
   for (const { name, tenure } of running) {
     if (tenure === null) return `${name} runs Patroni`;
-    if (!tenure.takeover)
-      return `${name} runs an older version of Tenure or has not read tenure.takeover_after yet`;
+    if (tenure.refusal !== undefined) return `${name} ${tenure.refusal}`;
+    if (!tenure.takeover) return `${name} has not read tenure.takeover_after yet`;
   }
   const record = running.find(({ name }) => name === leader);
   if (record === undefined) return `the leader ${leader} has no member key`;

@@ -1,4 +1,5 @@
 /** Counts the votes for a takeover (rule S13), and chooses among the members that cast them. */
+import { isPeer } from '../model/release.ts';
 import { supportsFastForward, type WalSource } from '../election/fast-forward.ts';
 import { isSuspect, wasRecentlyDeposed } from '../election/last-choice.ts';
 import { missingOn } from '../election/missing-software.ts';
@@ -109,7 +110,7 @@ export function furthestVoter(
 
 function expectedVoters(cluster: ClusterView): readonly string[] {
   const others = cluster.members.filter(
-    ({ state, role, tenure }) => state === 'running' && role === 'replica' && tenure?.fastForward,
+    (member) => member.state === 'running' && member.role === 'replica' && isPeer(member),
   );
   const names = new Set([...(cluster.sync?.standbys ?? []), ...namesOf(others)]);
   return without([...names], [cluster.leader?.name ?? '']);

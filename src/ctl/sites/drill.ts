@@ -1,4 +1,5 @@
 /** `promote-cluster --drill`: opens the standby site for writes, beside the primary site. `rejoin-site` ends that. */
+import { releaseRefusals } from '../../core/model/release.ts';
 import * as z from 'zod';
 import { messageOf } from '../../base/errors.ts';
 import type { Snapshot } from '../../machines/cluster.ts';
@@ -18,8 +19,8 @@ import { blockingLines } from './promote.ts';
 const ANSWER_MS = 10_000;
 
 /**
- * Checks every machine, because any member may become the primary during the drill. A member of 0.5.0 would archive the
- * drill's WAL.
+ * Checks every machine, because any member may become the primary during the drill. A member of a refused release
+ * might archive the drill's WAL.
  */
 async function machineObstacles(machine: Machine, { registry, view }: Snapshot): Promise<string[]> {
   const answers = registry.machines.map(async ({ name, address, witness }): Promise<string[]> => {
@@ -27,7 +28,7 @@ async function machineObstacles(machine: Machine, { registry, view }: Snapshot):
     const outdated = `${name} runs a release without drills; install this one there, and run ${UPDATE_SERVICES}`;
     const member = view.members.find((one) => one.name === name);
     if (member === undefined) return [`${name} is off; start it, or run tenurectl member remove`];
-    if (!member.tenure?.siteRoles) return [outdated];
+    if (member.tenure === null) return [`${name} runs Patroni, which knows no drills`];
     return await requestPeer(machine, address, '/site/drill', {}, ANSWER_MS)
       .then((answer) => z.array(z.string()).parse(answer))
       .catch((error: unknown) => {
@@ -36,7 +37,7 @@ async function machineObstacles(machine: Machine, { registry, view }: Snapshot):
       });
   });
   // Every machine reports the settings of the roles and databases.
-  return [...new Set((await Promise.all(answers)).flat())];
+  return [...releaseRefusals(view.members), ...new Set((await Promise.all(answers)).flat())];
 }
 
 export async function beginDrill(sites: Sites, force: boolean): Promise<void> {
@@ -51,7 +52,7 @@ export async function beginDrill(sites: Sites, force: boolean): Promise<void> {
     if (other === null || status.state !== 'streaming')
       throw new CtlError(`a drill begins while this site streams from ${name}, but ${status.why}`);
     refuseProblems(terminal, await machineObstacles(cluster.machine, before));
-    return { before, heard: { other: heardFrom(other), otherWrites: true } };
+    return { before, heard: { other, otherWrites: true } };
   };
   const planned = await check();
   const lines = [

@@ -1,4 +1,5 @@
 /** Decides the next step of a site switchover from the state of both clusters alone. Pure. */
+import { releaseRefusals } from '../../core/model/release.ts';
 import { isPaused } from '../../core/model/cluster.ts';
 import { clusterTimeline, type Position } from '../../core/model/history.ts';
 import { formatLsn } from '../../core/model/lsn.ts';
@@ -59,9 +60,9 @@ function* mismatches({ source, target }: Sites): Generator<string> {
 function* obstacles({ label, view, members }: Site): Generator<string> {
   if (isPaused(view)) yield `${label} is paused`;
   if (view.full) yield `the etcd of ${label} is out of space`;
-  const patroni = members.filter(({ tenure }) => tenure === null).map(({ name }) => name);
-  for (const name of [...patroni, ...olderMembers(view.members)])
-    yield `${name} of ${label} runs Patroni or an older Tenure and must be upgraded`;
+  for (const { name, tenure } of members)
+    if (tenure === null) yield `${name} of ${label} runs Patroni, and must be changed to Tenure`;
+  for (const why of releaseRefusals(view.members)) yield `in ${label}, ${why}`;
 }
 
 function beforeDemotion({ source, target }: Sites, maxLagBytes: number): SiteStep {

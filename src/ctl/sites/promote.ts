@@ -104,7 +104,7 @@ export async function promoteSite(sites: Sites, options: PromoteOptions): Promis
       ? await Promise.all([exchange(sites).catch(() => null), otherPrimary(sites)])
       : [known, null];
     const heard = {
-      other: latest?.other ? heardFrom(latest.other) : null,
+      other: latest?.other ?? null,
       otherWrites: writer !== null,
     };
     if (await takeTransition(sites, COMMANDS.promote, 'promote-cluster', before, heard)) return;

@@ -167,12 +167,3 @@ export function changeSincePlan(
   );
   return changed ? `${changed.name} has changed since the plan; run the command again` : null;
 }
-
-/** Why no clone is ordered without `--delete-first`. The daemons of 0.5.0 and earlier delete their data at once. */
-export function outdatedRefusals(members: readonly Pick<Member, 'name' | 'tenure'>[]): string[] {
-  return members.flatMap(({ name, tenure }) =>
-    tenure?.siteRoles
-      ? []
-      : `${name} runs an earlier release, which deletes its data before the clone. Update Tenure there, and restart its daemon. To risk that this site has no copy until a clone has finished, add --delete-first`,
-  );
-}

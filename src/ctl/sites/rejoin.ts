@@ -1,4 +1,5 @@
 /** `tenurectl rejoin-site`: makes this site stream from the primary site, by a rewind or a clone if need be. */
+import { releaseRefusals } from '../../core/model/release.ts';
 import { randomUUID } from 'node:crypto';
 import { asUser } from '../../base/system-commands.ts';
 import type { Tree } from '../../config/merge.ts';
@@ -73,8 +74,8 @@ export async function rejoinSite(given: Sites, options: RejoinOptions): Promise<
   const { drill } = site;
   const members =
     onlyWaits || drill ? [] : await askMembers(machine, snapshot.registry, own.server, primary);
-  const outdated = async (): Promise<string[]> =>
-    options.deleteFirst ? [] : outdatedRefusals((await cluster.read()).view.members);
+  // A daemon of a refused release might delete its data before this site has a new copy.
+  const outdated = async (): Promise<string[]> => releaseRefusals((await cluster.read()).view.members);
   if (!onlyWaits) {
     const commits =
       relation?.kind === 'diverged' && !drill
@@ -167,7 +168,7 @@ async function follow(sites: Sites, section: Tree): Promise<void> {
   // Another run of this command was faster.
   if (roleAt(before) === 'standby') return;
   const { other } = await exchange(sites);
-  const heard = { other: other && heardFrom(other), otherWrites: true };
+  const heard = { other, otherWrites: true };
   if (!(await takeTransition(sites, rejoin(section), 'rejoin-site', before, heard)))
     throw new CtlError(
       `this site still has a primary, or ${sites.site.other.scope} no longer answers as the primary site; run the command again`,

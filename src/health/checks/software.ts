@@ -1,4 +1,5 @@
-/** Whether every member has the extensions, libraries, locales, programs and files that `join` demands. */
+/** Whether every member runs a release of Tenure that works with this one, and has the extensions, libraries, locales, programs and files that `join` demands. */
+import { UPDATE_PATHS } from '../../core/model/release.ts';
 import { sudo } from '../../base/system-commands.ts';
 import type { Missing } from '../../protocol/inventory.ts';
 import {
@@ -16,12 +17,23 @@ import type { FindingKinds } from '../finding-kind.ts';
 
 export const SOFTWARE_FINDINGS: FindingKinds = {
   'software.missing': { endangersFailover: true },
+  'software.refused-release': { endangersFailover: true },
 };
 
 /** Other advice is a guess, or needs a choice. */
 const INSTALL = /^(?:apt|dnf) install [a-z\d_.+-]+(?=$|, or )/;
 
 export function* checkSoftware(facts: Facts): Results {
+  for (const { name, refusedRelease } of facts.status.known ? facts.status.value.members : [])
+    if (refusedRelease !== undefined)
+      yield {
+        id: 'software.refused-release',
+        severity: 'error',
+        member: name,
+        problem: `${name} ${refusedRelease}.`,
+        impact: `${name} can be elected, but lacks this release's protections. Takeovers and maintenance procedures are refused while it runs.`,
+        remedy: [step(`To bring the releases together, ${UPDATE_PATHS}`)],
+      };
   const leader = leaderOf(facts);
   const ofLeader = diagnosticsOf(facts, leader ?? '')?.software;
   for (const { name, software } of yield* diagnosed(facts)) {

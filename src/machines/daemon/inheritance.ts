@@ -38,15 +38,6 @@ function valuesOf({ view: { config } }: Snapshot): Tree {
   return clusterValues(config.kind === 'valid' ? config.values : {}, []);
 }
 
-/** @throws Refusal the cluster holds settings that a machine of an earlier release would override or ignore */
-export function refuseOlderRelease(snapshot: Snapshot): void {
-  const values = valuesOf(snapshot);
-  if (HBA in values || REPOSITORY in values || accessListOf(snapshot.view, 'client_networks'))
-    throw new Refusal(
-      "this machine has an older release of Tenure, which would not follow the cluster's pg_hba, client networks and backups; install the cluster's release",
-    );
-}
-
 export async function readInheritance(
   machine: Machine,
   snapshot: Snapshot,
@@ -122,18 +113,13 @@ export function inheritanceOf(
 
 /**
  * Stores the values until main.yml is written, which may be in a later run.
- * @param inheritance undefined: the admitting machine runs an earlier release
  * @returns the warnings
  */
 export async function keepInheritance(
   layout: Layout,
-  inheritance: Inheritance | undefined,
+  inheritance: Inheritance,
 ): Promise<readonly string[]> {
   await removeIfThere(recordOf(layout));
-  if (inheritance === undefined)
-    return [
-      "the admitting machine runs an older Tenure. This machine keeps the primary's present pg_hba.conf, but gets none of the other edits in the machines' main.yml, such as tenure.backup. Upgrade them, and run tenurectl migrate-config",
-    ];
   const entries = Object.entries(inheritance.values).map(async ([key, value]) => {
     if (!key.startsWith(SECRET)) return [key, value];
     const option = basename(key.slice(SECRET.length));
@@ -156,7 +142,7 @@ export async function withInheritance(layout: Layout, text: string): Promise<str
   const values = await readJson(recordOf(layout), z.looseObject({}), { remedy });
   if (values === null) return text;
   const document = parseDocument(text, { version: '1.1' });
-  // It comes from the options of an earlier release's init, and the cluster may have changed it since.
+  // It comes from the options in machine.yml, and the cluster may have changed it since.
   document.deleteIn(['tenure', 'backup']);
   // An adopted cluster's members often all have `nofailover: false`, which would undo `join --read-only`.
   const keepsTags = document.hasIn(['tags', 'nofailover']);

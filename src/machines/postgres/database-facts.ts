@@ -12,9 +12,8 @@ import { type Machine, readDocument } from '../settings.ts';
 import { mayHavePrimary } from '../sites/record.ts';
 import { localSql, remoteSql, type Sql } from './sql.ts';
 
-const QUERY_MS = 5000;
 /** The size takes a system call for each file. */
-const LONG_QUERY_MS = 30_000;
+const QUERY_MS = 30_000;
 
 /** Other tablespaces may be on other disks. */
 const FACTS =
@@ -24,12 +23,11 @@ const FACTS =
 export async function readDatabaseFacts(
   machine: Machine,
   { view }: Snapshot,
-  applicantWaits = false,
 ): Promise<Pick<Offer, 'postgresVersion' | 'databaseBytes'>> {
   const { layout, address, ports, name } = machine;
   const { upgrade } = view;
   const ask = (sql: Sql) =>
-    within(clock, applicantWaits ? LONG_QUERY_MS : QUERY_MS, 'PostgreSQL', sql(FACTS));
+    within(clock, QUERY_MS, 'PostgreSQL', sql(FACTS));
   const askLocal = async () => ask(await localSql(machine));
   const askPrimary = () =>
     remoteSql(machine, localAddress(address), ports.primary).then(ask).catch(askLocal);

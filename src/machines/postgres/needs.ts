@@ -4,14 +4,14 @@ import { requirementsSchema } from '../../postgres/requirements/read.ts';
 
 export const needsSchema = z.object({
   postgres: requirementsSchema,
-  /** The version of each collation in use. Absent: the release of the answering machine does not report them. */
-  collations: z.record(z.string(), z.string()).optional(),
+  /** The version of each collation in use. */
+  collations: z.record(z.string(), z.string()),
   tablespaces: z.array(z.object({ name: z.string(), path: z.string(), bytes: z.number() })),
   /** By the setting that names them. */
   programs: z.record(z.string(), z.string()),
   files: z.record(z.string(), z.string()),
   /** Paths that the daemon must be able to write to, by the setting that names them. */
-  writable: z.record(z.string(), z.string()).optional(),
+  writable: z.record(z.string(), z.string()),
   backup: z
     .object({
       repository: z.string(),

@@ -20,7 +20,7 @@ import { type Machine, readDocument } from '../settings.ts';
 import type { Needs } from './needs.ts';
 import { localSql, remoteSql, type Sql } from './sql.ts';
 
-/** The longest time without an answer. A joining machine of an earlier release waits twice as long in all. */
+/** The longest time without an answer. */
 const STALL_MS = 10_000;
 const ANSWER_MS = 3000;
 const TABLESPACES =
@@ -134,7 +134,7 @@ async function readTablespaces(sql: Sql): Promise<Needs['tablespaces']> {
   return found;
 }
 
-/** A cluster of an earlier release has the section in each machine's file. */
+/** Until `migrate-config` has run, the section may be in each machine's file. */
 async function backupNeeds({ layout, ports }: Machine, dynamic: Tree): Promise<Needs['backup']> {
   const written =
     sharedBackup(dynamic) ?? sharedBackup((await readDocument(layout.tenure))?.toJS());

@@ -1,5 +1,6 @@
 /** How a database machine answers a machine that wants to join, or to renew its certificate. */
 
+import { FLAGS_FOR_OLDEST_PEER, releaseRefusal, TENURE_VERSION, THIS_RELEASE } from '../../base/version.ts';
 import { readFile } from 'node:fs/promises';
 import { clock, within } from '../../base/clock.ts';
 import { isReachable } from '../../base/net/accepts.ts';
@@ -29,6 +30,17 @@ import { issue, type Subject, witnessOf } from '../tls/certificates.ts';
 /** Well below the time for which a witness waits for its certificate. */
 const REGISTRY_MS = 8000;
 
+/**
+ * An applicant that states no release is refused too, because nothing else in its application tells how old it is. It
+ * has no data yet, so installing the cluster's release is always the way forward.
+ * @throws Refusal
+ */
+function checkRelease({ release }: Application): void {
+  const refusal = release ? releaseRefusal(release) : 'runs an earlier release than the cluster';
+  if (refusal !== null)
+    throw new Refusal(`this machine ${refusal}; install Tenure ${TENURE_VERSION} on it`);
+}
+
 /** @throws Refusal */
 function admitted(cluster: Cluster, snapshot: Snapshot, application: Application): Registry {
   const { secret, applicant } = application;
@@ -37,9 +49,6 @@ function admitted(cluster: Cluster, snapshot: Snapshot, application: Application
     throw new Refusal('a witness only runs etcd, and this cluster uses an external one');
   if (unfinished(registry.rotation) === 'finish')
     throw new Refusal(`the CA is being replaced; complete that with ${COMMANDS.finish}`);
-  if (!applicant.witness && !application.followsConfig) refuseOlderRelease(snapshot);
-  if (!applicant.witness && registry.site && !application.knowsSites)
-    throw new Refusal("this machine's release has no second sites; install the cluster's release");
   if (!applicant.witness) checkAdoption(cluster, registry, application);
   const upgrading = applicant.witness ? null : upgradeProblem(snapshot.view);
   if (upgrading !== null) throw new Refusal(upgrading);
@@ -84,13 +93,14 @@ function checkAdoption(
 export async function inspect(cluster: Cluster, application: Application): Promise<Offer> {
   const { machine } = cluster;
   const { ports } = machine;
+  checkRelease(application);
   const snapshot = await cluster.read();
   const { applicant, listening, site: scope, secret } = application;
   const founder = { ...applicant, requests: [applicant.request] };
   if (scope === undefined) admitted(cluster, snapshot, application);
   else {
     const site = { scope, machines: [founder], authorities: [] };
-    await withOtherSite(cluster, snapshot, { secret, site });
+    withOtherSite(cluster, snapshot, { secret, site });
   }
   const used = scope === undefined ? Object.values(ports) : portsBetweenSites(ports);
   const ours = listening.filter((port) => used.includes(port));
@@ -103,7 +113,7 @@ export async function inspect(cluster: Cluster, application: Application): Promi
   const needs =
     applicant.witness || application.system || listening.length > 0
       ? undefined
-      : await readNeeds(machine, snapshot, application.waits ? INSPECTION_MS : undefined);
+      : await readNeeds(machine, snapshot, INSPECTION_MS);
   const etcdVersion = oldestVersion(statuses.flatMap((one) => one?.version ?? []));
   return {
     scope: machine.scope,
@@ -116,11 +126,12 @@ export async function inspect(cluster: Cluster, application: Application): Promi
         settings.former && { former: { ...settings.former, parameters: {} } }),
     },
     needs,
-    ...(await readDatabaseFacts(machine, snapshot, application.waits)),
+    ...(await readDatabaseFacts(machine, snapshot)),
     upgrade: upgradeLine(snapshot.view.upgrade) ?? undefined,
     etcdVersion,
     needed: await neededPorts(cluster, snapshot, applicant.witness, scope !== undefined),
-    knowsSites: true,
+    release: THIS_RELEASE,
+    ...FLAGS_FOR_OLDEST_PEER.machine,
     unreachable: ours.filter((_port, index) => !reached[index]),
     time: clusterClock.wall().getTime(),
   };
@@ -168,6 +179,7 @@ export async function admitMachine(
 ): Promise<Admission> {
   const { layout, cluster: settings, etcd3 } = cluster.machine;
   const { applicant } = application;
+  checkRelease(application);
   // Whatever can fail comes before the token is used, and after it is checked.
   admitted(cluster, await cluster.read(), application);
   const certificate = await issue(layout, applicant, settings.certificate_seconds);

@@ -4,6 +4,7 @@
  * No failover depends on it.
  */
 
+import { FLAGS_FOR_OLDEST_PEER } from '../../base/version.ts';
 import { readFile, rm } from 'node:fs/promises';
 import type { Server } from 'node:https';
 import { clock } from '../../base/clock.ts';
@@ -193,7 +194,7 @@ class MachineService implements Backend, Rounds {
       applied: this.#reloadDue ? null : this.#applied,
       lookupDatabases: this.#logins?.lookupDatabases,
       configRevision: this.#configRevision,
-      knowsSites: true,
+      ...FLAGS_FOR_OLDEST_PEER.machine,
       ...this.#pools?.status,
       secrets: await readLocalSecrets(this.#machine.layout).then(versionOf, () => ''),
       daemonSecrets: await daemonUse(this.#machine.layout).catch(() => 'pending' as const),

@@ -1,4 +1,6 @@
 /** How the primary site admits a second site that presents a join token. */
+import { UPDATE_PATHS } from '../../core/model/release.ts';
+import { releaseRefusal } from '../../base/version.ts';
 import * as z from 'zod';
 import { valueAt } from '../../base/objects.ts';
 import { proxiesAreClosed } from '../../config/access.ts';
@@ -7,7 +9,7 @@ import { ADOPTION_OPEN, upgradeProblem } from '../../core/model/in-progress.ts';
 import { UPDATE_SERVICES } from '../../protocol/machine-services.ts';
 import type { Cluster, Snapshot } from '../cluster.ts';
 import { readInheritance } from '../daemon/inheritance.ts';
-import { admissionSchema, statusOf } from '../protocol.ts';
+import { admissionSchema, releaseSchema } from '../protocol.ts';
 import { Refusal, type Registry, refuseClash, useToken } from '../registry.ts';
 import { COMMANDS, unfinished } from '../rotation/record.ts';
 import { passwordsSchema, readPasswords } from '../settings.ts';
@@ -20,6 +22,7 @@ import { changeConfig, roleAt } from './role-store.ts';
 export const siteApplicationSchema = z.object({
   secret: z.string().max(64),
   site: descriptionSchema,
+  release: releaseSchema.optional(),
   /** The site exists, and renews a link that was lost or removed. */
   returns: z.boolean().optional(),
 });
@@ -49,17 +52,19 @@ function* obstacles({ machine }: Cluster, snapshot: Snapshot): Generator<string>
 }
 
 /** @returns the registry with the applicant as the other site. @throws Refusal */
-export async function withOtherSite(
+export function withOtherSite(
   cluster: Cluster,
   snapshot: Snapshot,
-  { secret, site: other, returns }: SiteApplication,
-): Promise<Registry> {
+  { secret, site: other, returns, release }: SiteApplication,
+): Registry {
   const { machine } = cluster;
   const { site, machines } = snapshot.registry;
   const now = clusterClock.wall().getTime();
   const isSame = site?.other.scope === other.scope;
   const repeats = isSame && requestsOf(other).some((one) => requestsOf(site.other).includes(one));
   const registry = useToken(snapshot.registry, secret, now, repeats);
+  const refusal = release && releaseRefusal(release);
+  if (refusal) throw new Refusal(`${other.scope} ${refusal}; ${UPDATE_PATHS}`);
   if (other.scope === machine.scope)
     throw new Refusal(`${other.scope} is the name of the first site; choose another --scope`);
   if (site && !repeats && !(isSame && returns))
@@ -69,12 +74,6 @@ export async function withOtherSite(
   for (const one of other.machines) refuseClash(machines, one, machine.scope);
   const [obstacle] = obstacles(cluster, snapshot);
   if (obstacle !== undefined) throw new Refusal(obstacle);
-  const statuses = await Promise.all(machines.map(({ address }) => statusOf(machine, address)));
-  const older = machines.filter((_one, index) => statuses[index] && !statuses[index].knowsSites);
-  if (older.length > 0)
-    throw new Refusal(
-      `the release on ${older.map(({ name }) => name).join(', ')} has no second sites; install this one there, and run ${UPDATE_SERVICES}`,
-    );
   const first = { leads: true, term: now, otherTerm: 0, contested: false, settings: {} };
   return { ...registry, site: { ...(site ?? first), other, followed: undefined } };
 }
@@ -87,7 +86,7 @@ export async function admitSite(
   const { machine } = cluster;
   const before = await cluster.read();
   // This call only checks the token. It is used up further down, after everything that can fail has been read.
-  await withOtherSite(cluster, before, application);
+  withOtherSite(cluster, before, application);
   const [first] = application.site.machines;
   const applicant = first && { ...first, witness: false, request: '' };
   const inheritance = applicant && (await readInheritance(machine, before, applicant));

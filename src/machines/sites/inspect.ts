@@ -57,7 +57,7 @@ export async function compareSites(
   return { here: onlyHere, there: onlyThere };
 }
 
-/** The commits are left out if there is too much WAL, or if the site cannot count them, as with release 0.5.0. */
+/** The commits are left out if there is too much WAL, or if the site cannot count them. */
 async function measure(
   stretches: readonly Stretch[],
   count: (stretches: readonly Stretch[]) => Promise<unknown>,

@@ -1,7 +1,7 @@
 /** Judges the link between the sites from a report of each. Pure. */
 import { forkOf, type Stretch, stretchesAfter, stretchesOf } from '../../postgres/wal/fork.ts';
 import type { OtherSite } from '../../protocol/other-site.ts';
-import type { Server, Side } from './report.ts';
+import type { RefusedSite, Server, Side } from './report.ts';
 import { roleIn } from './roles.ts';
 
 /** A standby site that streams, and lacks older commits than this, counts as stalled. */
@@ -44,6 +44,10 @@ export function relationOf(standby: Server, primary: Server): Relation {
       }
     : { kind: 'follows' };
 }
+
+/** Why the other site's report is missing, as a clause that follows its name. */
+export const whyUnheard = (answer: RefusedSite | string): string =>
+  typeof answer === 'string' ? `does not answer (${answer})` : answer.refusal;
 
 type Verdict = Pick<OtherSite, 'state' | 'why'>;
 
@@ -95,11 +99,12 @@ export class LinkJudge {
   #awaited: Server | null = null;
 
   /** @param other the other site's report, or the reason why there is none */
-  judge(own: Side, name: string, other: Side | string, now: number): OtherSite {
-    const report = typeof other === 'string' ? null : other;
-    let verdict: Verdict = report
-      ? verdictOf(own, report)
-      : { state: 'unreachable', why: `${name} does not answer (${other})` };
+  judge(own: Side, name: string, other: Side | RefusedSite | string, now: number): OtherSite {
+    const report = typeof other === 'string' || 'refusal' in other ? null : other;
+    let verdict: Verdict =
+      typeof other === 'string' || 'refusal' in other
+        ? { state: 'unreachable', why: `${name} ${whyUnheard(other)}` }
+        : verdictOf(own, other);
     const [primary, standby] = own.leads ? [own, report] : [report, own];
     // A standby site without a running leader may no longer have what it had received, as during its clone.
     const isLinked =
@@ -119,8 +124,8 @@ export class LinkJudge {
     return {
       name,
       isPrimaryHere: own.leads,
-      role: roleIn(own),
-      otherRole: report ? roleIn(report) : undefined,
+      role: own.role,
+      otherRole: report?.role,
       ...verdict,
       lossSeconds,
       completeUntil: until === null ? null : new Date(until).toISOString(),

@@ -1,4 +1,6 @@
 /** What a site answers when the other one asks. */
+import { acceptedAnswer, releaseSchema } from '../protocol.ts';
+import { FLAGS_FOR_OLDEST_PEER, THIS_RELEASE } from '../../base/version.ts';
 import { readFile } from 'node:fs/promises';
 import * as z from 'zod';
 import { clock, within } from '../../base/clock.ts';
@@ -47,8 +49,8 @@ export const sideSchema = z.object({
   term: z.number(),
   /** It is a standby site that streams from the other one, or tries to. */
   following: z.boolean(),
-  /** Release 0.5.0 sends neither `role` nor `timeline`. */
-  role: z.enum(ROLES).optional().catch(undefined),
+  role: z.enum(ROLES),
+  /** The highest timeline that it has used or reserved. Absent: etcd records none. */
   timeline: z.number().optional(),
   /** The address of the machine that speaks for the site. See {@link speakerOf}. */
   speaker: z.string(),
@@ -64,10 +66,9 @@ export const reportSchema = sideSchema.extend({
   description: descriptionSchema,
   /** Absent: its `/config` is unknown. */
   settings: z.record(z.string(), z.unknown()).optional(),
-  /** Only the primary site sends its secrets, because release 0.5.0 would take them from a site in any role. */
+  /** Only the primary site sends its secrets (rule L3). */
   secrets: secretsSchema,
-  /** It follows `tenurectl certificate`, which release 0.5.0 does not. */
-  takesCertificate: z.boolean().optional(),
+  release: releaseSchema.optional(),
   /** Only the speaker of the primary site sends them. `id` identifies the rotation that made them. */
   passwords: z.object({ id: z.int(), values: passwordsSchema }).optional(),
 });
@@ -76,9 +77,32 @@ export type Server = z.infer<typeof serverSchema>;
 export type Side = z.infer<typeof sideSchema>;
 export type Report = z.infer<typeof reportSchema>;
 
-/** A site that runs 0.5.0 does not send its highest timeline, so its leader's timeline is used instead. */
-export function heardFrom({ leads, term, following, role, timeline, server }: Side): Claim {
-  return { leads, term, following, role, timeline: timeline ?? server?.timeline };
+/** A site whose release is refused. */
+export interface RefusedSite extends Claim, Pick<Side, 'scope' | 'speaker'> {
+  /** Continues the site's name. */
+  readonly refusal: string;
+}
+
+const claimSchema = sideSchema.pick({
+  scope: true,
+  speaker: true,
+  leads: true,
+  term: true,
+  following: true,
+});
+
+/**
+ * Reads the other site's answer, and checks its release.
+ *
+ * Nothing is taken over from a site whose release is refused, and the commands treat it as one that does not answer.
+ * Its claim to lead still counts, in the fields that every release sends. Otherwise a site that was replaced while it
+ * was off would accept writes beside its successor, only because of its version (rule L1).
+ */
+export function readReport(body: unknown): Report | RefusedSite {
+  const report = acceptedAnswer(reportSchema, body);
+  if (report.known) return report.value;
+  const claim = claimSchema.parse(body);
+  return { ...claim, role: claim.leads ? 'primary' : 'stopped', refusal: report.why };
 }
 
 /**
@@ -131,7 +155,7 @@ export async function reportOf(
   const { view, registry } = snapshot;
   const config = view.config.kind === 'valid' ? view.config.values : undefined;
   const claim = claimIn(snapshot);
-  const role = roleIn(claim);
+  const { role } = claim;
   const speaker = speakerOf(snapshot, machine.address);
   const all = offersSecrets(role) ? await readLocalSecrets(machine.layout) : [];
   const secrets = all.filter(({ name }) => !OWN_SECRETS.includes(name));
@@ -148,7 +172,8 @@ export async function reportOf(
     speaker,
     server: null,
     secrets,
-    takesCertificate: true,
+    release: THIS_RELEASE,
+    ...FLAGS_FOR_OLDEST_PEER.machine,
     stamp: sha256(JSON.stringify([content, versionOf(secrets)])),
     followed: registry.site?.followedAs === role ? registry.site.followed : undefined,
   };

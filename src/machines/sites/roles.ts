@@ -24,12 +24,12 @@ export interface SiteState {
   readonly site: Site;
 }
 
-/** What a site says about its role. Release 0.5.0 sends and reads only the first three fields. */
+/** What a site says about its role. */
 export interface Claim {
   readonly leads: boolean;
   readonly term: number;
   readonly following: boolean;
-  readonly role?: Role | undefined;
+  readonly role: Role;
   /** The highest timeline that it has used or reserved. */
   readonly timeline?: number | undefined;
 }
@@ -54,13 +54,6 @@ export function roleOf({ config, site }: SiteState): Role {
   return site.drill || isDrill(config) ? 'drill' : 'unconfirmed';
 }
 
-export function roleIn({ role, leads, following }: Claim): Role {
-  if (role !== undefined) return role;
-  // Release 0.5.0 does not send its role.
-  if (leads) return 'primary';
-  return following ? 'standby' : 'stopped';
-}
-
 /**
  * Only a site in the role `primary` claims to lead. A site in any other role therefore never makes the other one stop.
  */
@@ -70,13 +63,11 @@ export function claimOf(state: SiteState): Claim {
 }
 
 /** Whether a primary site has to stop for the other one. */
-export function isSuperseded(own: Site, other: Omit<Claim, 'following'>): boolean {
+export function isSuperseded(own: Site, other: Pick<Claim, 'leads' | 'term'>): boolean {
   if (!own.leads || !other.leads) return false;
   if (other.term !== own.term) return other.term > own.term;
-  // The terms are equal, as after an edit at a site that runs 0.5.0. That release never stops for an equal term, so
-  // this site has to. Between two later releases, the site whose name sorts first goes on.
-  const otherRunsOldRelease = other.role === undefined;
-  return otherRunsOldRelease || !own.isFirst;
+  // The terms are equal, so the site whose name sorts first goes on.
+  return !own.isFirst;
 }
 
 /** Secrets, passwords and settings go from the primary site to a site that follows it, and no other way. */
@@ -144,7 +135,7 @@ function asStandby({ config, site }: SiteState, section: Tree): SiteState {
 }
 
 const sectionOf = ({ standby_cluster: section }: Tree): Tree => (isObject(section) ? section : {});
-const otherIs = (role: Role, { other }: Observed): boolean => !!other && roleIn(other) === role;
+const otherIs = (role: Role, { other }: Observed): boolean => other?.role === role;
 
 /** tenure-machine takes the first of these that applies, each time it has asked the other site. */
 export const AUTOMATIC = {
@@ -236,14 +227,13 @@ export function take(transitions: readonly Transition[], before: SiteState, seen
 
 /** Two sites that follow each other are in the middle of a move. `switchover-site` can end it in either direction. */
 export function isMoveUnfinished(own: Claim, other: Claim): boolean {
-  return roleIn(own) === 'standby' && roleIn(other) === 'standby';
+  return own.role === 'standby' && other.role === 'standby';
 }
 
 /**
  * Whether `remove-site` leaves the shared stanza to this site. A site that was promoted without the other one's
  * knowledge gives the stanza up, because the other site may still archive into it.
- * @param isNamedAfterOther the stanza has the other site's name. This stands in for `contested`, which 0.5.0 did not
- * record.
+ * @param isNamedAfterOther the stanza has the other site's name. It decides if the record lacks `contested`.
  */
 export function keepsStanza(state: SiteState, isNamedAfterOther: boolean): boolean {
   return roleOf(state) === 'primary' && !(state.site.contested ?? isNamedAfterOther);

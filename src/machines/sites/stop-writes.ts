@@ -9,9 +9,8 @@ import { daemonConfig, stopServer } from '../recovery/local-server.ts';
 import { type Machine, readMachine } from '../settings.ts';
 import { isListening } from '../system/own-address.ts';
 import { findOtherPrimary } from './other-primary.ts';
-import { heardFrom, type Side } from './report.ts';
 import { changeRole, roleAt } from './role-store.ts';
-import { AUTOMATIC, isSuperseded, type Taken } from './roles.ts';
+import { AUTOMATIC, type Claim, isSuperseded, type Taken } from './roles.ts';
 import { askOtherSite, readSite } from './trust.ts';
 
 const RETRY_MS = 1000;
@@ -23,7 +22,7 @@ const RETRY_MS = 1000;
 export async function settleRole(
   cluster: Cluster,
   before: Snapshot,
-  other: Side | null,
+  other: Claim | null,
   log: (line: string) => void,
 ): Promise<Taken | null> {
   const { site } = before.registry;
@@ -31,7 +30,7 @@ export async function settleRole(
   // silent.
   const isInDoubt = site && other === null && roleAt(before) === 'unconfirmed';
   const otherWrites = isInDoubt && (await findOtherPrimary(cluster.machine, site.other));
-  const heard = { other: other && heardFrom(other), otherWrites: Boolean(otherWrites) };
+  const heard = { other, otherWrites: Boolean(otherWrites) };
   const taken = await changeRole(cluster, Object.values(AUTOMATIC), before, heard);
   if (taken?.transition?.why) log(taken.transition.why);
   return taken;
@@ -82,7 +81,7 @@ export async function stopWithoutEtcd(
 }
 
 /** @throws Error the role could not be settled */
-async function stopFor(cluster: Cluster, other: Side, log: (line: string) => void): Promise<void> {
+async function stopFor(cluster: Cluster, other: Claim, log: (line: string) => void): Promise<void> {
   const before = await cluster.read();
   if (before.view.config.kind !== 'valid') throw new Error('the cluster has no valid /config');
   // The other site's answer is older than this read, so it says nothing about a promotion that is under way here.
@@ -96,15 +95,15 @@ async function stopFor(cluster: Cluster, other: Side, log: (line: string) => voi
 export async function awaitOwnRole(layout: Layout, log: (line: string) => void): Promise<void> {
   const site = await readSite(layout).catch(() => null);
   if (!site?.leads) return;
-  const ask = async (): Promise<Side> => askOtherSite(await readMachine(layout), site.other, {});
+  const ask = async () => askOtherSite(await readMachine(layout), site.other, {});
   let other = await ask().catch(() => null);
   let hasLogged = false;
   while (other !== null && isSuperseded(site, other)) {
-    const seen: Side = other;
+    const seen = other;
     try {
       return await withCluster(layout, (one) => stopFor(one, seen, log));
     } catch (error) {
-      if (!hasLogged) log(`waiting: ${seen.scope} is the primary site, and ${messageOf(error)}`);
+      if (!hasLogged) log(`waiting: ${site.other.scope} is the primary site, and ${messageOf(error)}`);
       hasLogged = true;
     }
     await clock.wait(RETRY_MS);

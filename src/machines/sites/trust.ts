@@ -13,7 +13,7 @@ import { post, readTls } from '../protocol.ts';
 import { editYaml, type Machine, readDocument, textAt } from '../settings.ts';
 import { isKeyOfAny } from '../tls/certificates.ts';
 import { addressesOf, type Description, requestsOf, type Site, siteSchema } from './record.ts';
-import { type Report, reportSchema } from './report.ts';
+import { type RefusedSite, type Report, readReport } from './report.ts';
 
 const ANSWER_MS = 3000;
 
@@ -74,9 +74,9 @@ export async function askOtherSite(
     speaker,
     stamp,
   }: { readonly speaker?: string | undefined; readonly stamp?: string | undefined },
-): Promise<Report> {
-  const ask = async (host: string): Promise<Report> =>
-    reportSchema.parse(await postToOtherSite(machine, other, host, '/site', { stamp }, ANSWER_MS));
+): Promise<Report | RefusedSite> {
+  const ask = async (host: string): Promise<Report | RefusedSite> =>
+    readReport(await postToOtherSite(machine, other, host, '/site', { stamp }, ANSWER_MS));
   const addresses = addressesOf(other);
   if (speaker !== undefined && addresses.includes(speaker)) {
     const report = await ask(speaker).catch(() => null);

@@ -139,7 +139,7 @@ export class SiteWatch implements Duty {
     if (!isDeepStrictEqual(config.values, withSiteSlot(config.values, true)))
       await changeConfig(cluster, (values, now) => withSiteSlot(values, Boolean(now)));
     const report = this.#unfollowed;
-    if (report !== null) await this.#followReport(roleIn(own), report);
+    if (report !== null) await this.#followReport(own.role, report);
     if (this.#unfollowed === report) this.#unfollowed = null;
   }
 
@@ -161,10 +161,11 @@ export class SiteWatch implements Duty {
     const hints = { speaker: this.#otherSpeaker, stamp: speaks ? own.stamp : undefined };
     const answer = await askOtherSite(machine, description, hints).catch(messageOf);
     if (!own.leads) own.server = await readServer(machine, snapshot);
-    const other = typeof answer === 'string' ? null : answer;
-    this.#otherSpeaker = other?.speaker;
+    const claim = typeof answer === 'string' ? null : answer;
+    const other = claim === null || 'refusal' in claim ? null : claim;
+    this.#otherSpeaker = claim?.speaker;
     // Only the speaker acts on the lack of an answer, because another machine may be the only one that is cut off.
-    const taken = speaks || other ? await settleRole(cluster, snapshot, other, log) : null;
+    const taken = speaks || claim ? await settleRole(cluster, snapshot, claim, log) : null;
     if (taken?.transition)
       own = { ...(await this.report(await cluster.read())), server: own.server };
     if (speaks && !isPaused(snapshot.view)) this.#resumeMoveIfDue(own, other, site);

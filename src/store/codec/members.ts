@@ -1,5 +1,6 @@
 /** Encodes and decodes `members/<name>`, which other daemons and tools read. Unknown fields are ignored. */
 
+import { FLAGS_FOR_OLDEST_PEER, releaseRefusal } from '../../base/version.ts';
 import { orElse } from '../../base/errors.ts';
 import { isObject } from '../../base/objects.ts';
 import { archiveReportOf } from '../../core/model/archive.ts';
@@ -59,15 +60,12 @@ function encodeTenure({ tenure, archive }: MemberRecord, extra: unknown): Fields
   if (tenure === null) return undefined;
   return {
     version: tenure.version,
+    oldest_peer: tenure.oldestPeer,
     incarnation: tenure.incarnation ?? undefined,
     archive,
     standby_cluster: tenure.standbyCluster,
     takeover: tenure.takeover,
-    fast_forward: tenure.fastForward,
-    maintenance: tenure.maintenance,
-    failover_slots: tenure.failoverSlots,
-    site_roles: tenure.siteRoles,
-    rest_login: tenure.restLogin,
+    ...FLAGS_FOR_OLDEST_PEER.member,
     usable_slots: tenure.usableSlots,
     missing: tenure.missing,
     collations: tenure.collations,
@@ -166,17 +164,16 @@ function decodeTenure(value: unknown): TenureRecord | null {
   const [awaited, usableSlots] = [names(value.awaited), names(value.usable_slots)];
   const [missing, collations] = [names(value.missing), texts(value.collations)];
   const outdated = binariesOf(value.outdated);
+  const { version, oldest_peer: oldestPeer } = value;
+  const release = { version, ...(typeof oldestPeer === 'string' && { oldestPeer }) };
+  const refusal = releaseRefusal(release);
   return {
-    version: value.version,
+    ...release,
+    ...(refusal && { refusal }),
     incarnation,
     ...(typeof standbyCluster === 'boolean' && { standbyCluster }),
     ...(crashLoop && { crashLoop }),
     ...(value.takeover === true && { takeover: true }),
-    ...(value.fast_forward === true && { fastForward: true }),
-    ...(value.maintenance === true && { maintenance: true }),
-    ...(value.failover_slots === true && { failoverSlots: true }),
-    ...(value.site_roles === true && { siteRoles: true }),
-    ...(value.rest_login === true && { restLogin: true }),
     ...(usableSlots && { usableSlots }),
     ...(missing && { missing }),
     ...(collations && { collations }),

@@ -24,7 +24,7 @@ const CLUSTER = view({
   members: [
     member('n2', {
       apiUrl: 'http://10.0.0.2:8008/patroni',
-      tenure: { ...DAEMON, restLogin: true },
+      tenure: { ...DAEMON, oldestPeer: '1' },
     }),
     member('n3', { apiUrl: 'http://10.0.0.3:8008/patroni', tenure: DAEMON }),
     member('n4', { apiUrl: 'http://10.0.0.4:8008/patroni', tenure: null }),

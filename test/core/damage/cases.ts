@@ -34,7 +34,7 @@ const SCANNED = { sound: { d1: 'scan' } } as const;
 
 const reporting = (name: string, report: DamageReport, change: Partial<Member> = {}): Member =>
   member(name, {
-    tenure: { version: '0.7.0', incarnation: 'i1', missing: [], fastForward: true, ...report },
+    tenure: { version: '0.7.0', incarnation: 'i1', missing: [], ...report },
     ...change,
   });
 const view = (

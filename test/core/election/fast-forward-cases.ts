@@ -14,7 +14,7 @@ import type { Case, ExpectedStep } from '../decisions.ts';
 import * as given from '../observations.ts';
 
 const { NOW, peer } = given;
-const tenure = { version: '1', incarnation: null, takeover: true, fastForward: true } as const;
+const tenure = { version: '1', incarnation: null, takeover: true } as const;
 export const nofailover = parseTags({ nofailover: true });
 export const paused = { bytes: 0, obstacle: 'paused' } as const;
 

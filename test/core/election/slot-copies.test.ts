@@ -17,7 +17,7 @@ import { listing } from './fast-forward-cases.ts';
 
 const MB = 1024 * 1024;
 const LSN = 100 * MB;
-const RELEASE = { version: '1', incarnation: null, takeover: true, fastForward: true } as const;
+const RELEASE = { version: '1', incarnation: null, takeover: true } as const;
 const status = { optime: LSN, slots: { cdc: 10 }, retainSlots: [] };
 
 interface Standby {

@@ -239,21 +239,10 @@ it('gives a joining machine the stricter rules and the backups, but no deliberat
   expect(inheritanceOf(single.machines, { [HBA]: [REJECT] }).values).toEqual({});
 });
 
-it("drops the repository of init's options, unless the admitting machine is of an earlier release", async () => {
+it("drops the repository of init's options", async () => {
   const layout = new Files(EDITED).layout('db1');
   const text = readFileSync(layout.tenure, 'utf8');
   mkdirSync(layout.lib, { recursive: true });
   await keepInheritance(layout, { values: {}, warnings: [] });
   expect(await withInheritance(layout, text)).not.toContain('/backups');
-  expect(await keepInheritance(layout, undefined)).toEqual([
-    expect.stringContaining('older Tenure'),
-  ]);
-  expect(await withInheritance(layout, text)).toBe(text);
-});
-
-it('admits a machine of an earlier release only while the cluster holds no rules', () => {
-  const admit = (values: Tree) => () =>
-    refuseOlderRelease({ view: { config: { kind: 'valid', values } } } as Snapshot);
-  expect(admit({})).not.toThrow();
-  expect(admit({ postgresql: { pg_hba: [REJECT] } })).toThrow(/older release/);
 });

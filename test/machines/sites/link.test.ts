@@ -37,6 +37,7 @@ const side = (scope: string, leads: boolean, server: Server | null, more = {}): 
   leads,
   term: 0,
   following: !leads,
+  role: leads ? 'primary' : 'standby',
   speaker: '',
   server,
   stamp: scope,
@@ -269,15 +270,4 @@ describe('the settings', () => {
     ]);
     expect(withSiteSlot(withSiteSlot({ ttl: 30 }, true), false)).toEqual({ ttl: 30 });
   });
-});
-
-it('orders no clone from a daemon that would delete its data at once', () => {
-  const old = { version: '0.5.0', incarnation: null };
-  const members = [
-    { name: 'w1', tenure: old },
-    { name: 'w2', tenure: { ...old, siteRoles: true as const } },
-  ];
-  expect(outdatedRefusals(members)).toEqual([
-    expect.stringMatching(/^w1 runs an earlier release, .* add --delete-first$/),
-  ]);
 });

@@ -16,7 +16,6 @@ import {
   offersSecrets,
   type Role,
   rejoin,
-  roleIn,
   roleOf,
   type Transition,
   take,
@@ -31,8 +30,6 @@ const FOLLOWING = { host: 'other' };
 const NOW = 0;
 
 interface Cluster {
-  /** It runs release 0.5.0. */
-  readonly isOld: boolean;
   readonly config: Tree;
   readonly site: Site;
   readonly paused: boolean;
@@ -78,29 +75,7 @@ function withSection(world: World, name: Name, section: Tree | null): World {
   return set(world, name, { config: section ? { ...rest, standby_cluster: section } : rest });
 }
 
-function claimBy(one: Cluster): Claim {
-  if (!one.isOld) return { ...claimOf(one), timeline: one.reserved };
-  const { config, site, timeline } = one;
-  return { leads: !hasSection(one), term: site.term, following: isFollowing(config), timeline };
-}
-
-/** `withRole` and `stopIfSuperseded` of release 0.5.0. */
-function oldRound(world: World, name: Name, other: Claim | null): World {
-  const { site } = world[name];
-  const { term, otherTerm } = site;
-  const leads = !hasSection(world[name]);
-  const otherWrites = other?.leads === true && world[otherOf(name)].writes;
-  const termOf = (): number => {
-    if (!leads) return other && otherWrites && term >= other.term ? 0 : term;
-    if (other?.leads === false)
-      return site.leads && term !== other.term ? term : Math.max(NOW, term + 1, otherTerm + 1);
-    return site.leads || otherWrites ? term : Math.max(term, otherTerm);
-  };
-  const next = { ...site, leads, term: termOf(), otherTerm: other?.term ?? otherTerm };
-  const recorded = set(world, name, { site: next });
-  const stops = leads && other?.leads && other.term > next.term;
-  return stops ? withSection(recorded, name, STOPPED_SECTION) : recorded;
-}
+const claimBy = (one: Cluster): Claim => ({ ...claimOf(one), timeline: one.reserved });
 
 function applying(
   world: World,
@@ -124,7 +99,7 @@ const answerTo = (world: World, name: Name): Claim | null =>
 
 /** One exchange of tenure-machine. */
 function round(world: World, name: Name): World {
-  const [own, giver] = [world[name], world[otherOf(name)]];
+  const own = world[name];
   const other = own.late?.other ?? answerTo(world, name);
   if (own.late !== null) {
     const fresh = set(world, name, { late: null });
@@ -132,15 +107,15 @@ function round(world: World, name: Name): World {
       ? applying(fresh, name, Object.values(AUTOMATIC), other).world
       : fresh;
   }
-  const next = own.isOld
-    ? oldRound(world, name, other)
-    : applying(world, name, Object.values(AUTOMATIC), other).world;
+  const next = applying(world, name, Object.values(AUTOMATIC), other).world;
   if (other === null) return next;
-  // Release 0.5.0 offers its secrets, and takes the other site's, in any role.
-  const isOffered = giver.isOld || offersSecrets(roleIn(other));
-  const flows = isOffered && (own.isOld || takesOver(roleOf(next[name]), other));
-  const isRight = roleIn(other) === 'primary' && (own.isOld || isFollowing(next[name].config));
-  return flows && !isRight ? { ...next, broken: `L3: secrets flow into ${name}` } : next;
+  // Each site keeps the rule by itself, whatever the other one does.
+  if (offersSecrets(other.role) && other.role !== 'primary')
+    return { ...next, broken: `L3: secrets are offered to ${name}` };
+  const mayTake = other.role === 'primary' && isFollowing(next[name].config);
+  return takesOver(roleOf(next[name]), other) && !mayTake
+    ? { ...next, broken: `L3: secrets flow into ${name}` }
+    : next;
 }
 
 /** As the core chooses it. A site that followed skips ten numbers unless it sees the other one in recovery. */
@@ -149,9 +124,9 @@ function promoted(world: World, name: Name, followed: boolean): World {
   const skipped = followed && (world.link === 'cut' || other.writes) ? 10 : 0;
   const lowest = Math.max(own.reserved, own.timeline + skipped) + 1;
   const { isFirst = name === 'shop', otherTimeline: usedThere = 0 } = own.site;
-  const timeline = own.isOld ? lowest : siteTimeline({ isFirst, usedThere }, lowest);
-  const isUsed = world.used.includes(timeline) && !own.isOld && !other.isOld;
-  const isBelow = !own.isOld && timeline <= usedThere;
+  const timeline = siteTimeline({ isFirst, usedThere }, lowest);
+  const isUsed = world.used.includes(timeline);
+  const isBelow = timeline <= usedThere;
   const hasDrillData = roleOf(own) === 'drill';
   return {
     ...set(world, name, { writes: true, timeline, reserved: timeline, hasDrillData }),
@@ -163,7 +138,6 @@ function promoted(world: World, name: Name, followed: boolean): World {
 /** The HA loop brings PostgreSQL in line with `/config`. */
 function cycle(world: World, name: Name): World {
   const [own, other] = [world[name], world[otherOf(name)]];
-  if (own.paused && own.isOld) return world;
   if (hasSection(own) && own.writes) return set(world, name, { writes: false });
   if (own.paused) return world;
   if (!hasSection(own))
@@ -186,7 +160,7 @@ function* automaticSteps(world: World): Generator<Step> {
     yield [`${name} asks`, round(world, name)];
     yield [`${name} acts`, cycle(world, name)];
     const [own, other] = [world[name], answerTo(world, name)];
-    if (own.isOld || other === null || !isMoveUnfinished(claimBy(own), other)) continue;
+    if (other === null || !isMoveUnfinished(claimBy(own), other)) continue;
     for (const target of NAMES) {
       const ended = endOfMove(world, target);
       if (ended !== null) yield [`${name} resumes the move to ${target}`, ended];
@@ -204,14 +178,6 @@ export const ALL_TRANSITIONS = { ...AUTOMATIC, ...COMMANDS, rejoin: REJOIN };
 function* commands(world: World, name: Name): Generator<Step> {
   const [own, other] = [world[name], world[otherOf(name)]];
   const ordered = noting(world, 'order');
-  if (own.isOld) {
-    const term = Math.max(NOW, own.site.term + 1, own.site.otherTerm + 1);
-    const raised = set(ordered, name, { site: { ...own.site, term } });
-    if (hasSection(own) && !(world.link !== 'cut' && other.writes)) {
-      yield ['promote-cluster', withSection(raised, name, null)];
-      yield ['promote-cluster, killed', raised];
-    }
-  } else
     for (const [label, transition] of Object.entries({ ...COMMANDS, rejoin: REJOIN })) {
       const isHarmless = name === 'west' && label !== 'promote';
       const from = isHarmless ? world : ordered;
@@ -240,7 +206,7 @@ function* faults(world: World, name: Name): Generator<Step> {
   if (!own.paused) yield ['pause', set(world, name, { paused: true })];
   if (own.writes && !own.paused && !hasSection(own))
     yield ['failover', promoted(world, name, false)];
-  if (!own.isOld && own.late === null && other !== null)
+  if (own.late === null && other !== null)
     yield ['a slow answer', set(world, name, { late: { role: roleOf(own), other } })];
   if (roleOf(own) !== 'drill' || !own.site.drill || !isDrill(own.config)) return;
   yield [
@@ -258,11 +224,7 @@ function* disturbances(world: World): Generator<Step> {
   const spent = { ...world, budget: world.budget - 1 };
   if (world.link === 'up') {
     yield ['cut the link', { ...noting(spent, 'cut'), link: 'cut' }];
-    // Release 0.5.0 cannot tell this from a cut.
-    yield [
-      'mute the services',
-      { ...(world.west.isOld ? noting(spent, 'cut') : spent), link: 'mute' },
-    ];
+    yield ['mute the services', { ...spent, link: 'mute' }];
   }
   for (const name of NAMES)
     for (const [label, next] of [...commands(spent, name), ...faults(spent, name)])
@@ -283,7 +245,7 @@ function alwaysBroken({ shop, west, history, broken }: World): string | null {
 /** These hold once the sites can talk, and nothing more happens by itself. */
 function finallyBroken(world: World): string | null {
   const sites = NAMES.map((name) => world[name]);
-  if (world.link !== 'up' || sites.some(({ paused, isOld }) => paused && isOld)) return null;
+  if (world.link !== 'up') return null;
   if (sites.every((one) => one.writes && roleOf(one) !== 'drill')) return 'L1: both sites write';
   if (sites.some(({ paused }) => paused)) return null;
   if (sites.every(({ config }) => isFollowing(config))) return 'L2: a move has not ended';
@@ -292,12 +254,11 @@ function finallyBroken(world: World): string | null {
   return null;
 }
 
-export function linkedSites(old: Name | null, budget: number): World {
+export function linkedSites(budget: number): World {
   const cluster = (name: Name): Cluster => {
     const leads = name === 'shop';
     const other = { scope: otherOf(name), machines: [], authorities: [] };
     return {
-      isOld: name === old,
       config: leads ? {} : { standby_cluster: FOLLOWING },
       site: { other, leads, term: leads ? 1 : 0, otherTerm: leads ? 0 : 1, settings: {} },
       paused: false,

@@ -134,8 +134,7 @@ async function refuseObstacles({ machine }: Cluster, snapshot: Snapshot): Promis
   if (snapshot.view.adoption === 'open') refuse('the adoption is open; finish it first');
   if (site && !site.leads) refuse(`run this at the primary site, ${site.other.scope}`);
   const report = site && (await askOtherSite(machine, site.other, {}).catch(() => null));
-  if (report && !report.takesCertificate)
-    refuse(`${report.scope} runs a release of Tenure without this command; upgrade it first`);
+  if (report && 'refusal' in report) refuse(`${report.scope} ${report.refusal}`);
   const checks = databaseMachines(snapshot).map(async ({ name, address }) => {
     const status = await statusOf(machine, address);
     if (status && status.secretsLoaded === undefined)

@@ -4,9 +4,9 @@ import { isAhead, type Position } from '../../../core/model/history.ts';
 import { formatLsn } from '../../../core/model/lsn.ts';
 import type { Data } from '../../../machines/recovery/report.ts';
 import type { Machine } from '../../../machines/settings.ts';
-import { stretchOn } from '../../../machines/sites/link.ts';
+import { stretchOn, whyUnheard } from '../../../machines/sites/link.ts';
 import type { Site } from '../../../machines/sites/record.ts';
-import type { Side } from '../../../machines/sites/report.ts';
+import type { RefusedSite, Side } from '../../../machines/sites/report.ts';
 import { isSuperseded } from '../../../machines/sites/roles.ts';
 import { askOtherSite, readSite } from '../../../machines/sites/trust.ts';
 import type { Situation } from './plan.ts';
@@ -14,7 +14,7 @@ import type { Situation } from './plan.ts';
 export interface SiteAnswer {
   readonly site: Site;
   /** As text, why it does not answer. */
-  readonly other: Side | string;
+  readonly other: Side | RefusedSite | string;
 }
 
 export interface SiteVerdict {
@@ -54,8 +54,8 @@ export function siteVerdict(
     name: site.other.scope,
     why,
   });
-  if (typeof other === 'string') return is('unknown', `does not answer (${other})`);
   if (isReplaced(answer)) return is('replaced', 'has been promoted, and is the primary site');
+  if (typeof other === 'string' || 'refusal' in other) return is('unknown', whyUnheard(other));
   const { server, following } = other;
   if (server === null) return is('unknown', 'has no running leader');
   if (server.system !== data.system)

@@ -1,4 +1,5 @@
 /** The machine of a running cluster through which a token's holder enters it. */
+import { FLAGS_FOR_OLDEST_PEER, THIS_RELEASE } from '../../../base/version.ts';
 import { readFile } from 'node:fs/promises';
 import { isIPv6 } from 'node:net';
 import type * as z from 'zod';
@@ -53,7 +54,7 @@ export async function askContact<T>(
   application: object,
   schema: z.ZodType<T>,
 ): Promise<T> {
-  const body = { ...application, secret, followsConfig: true, knowsSites: true };
+  const body = { ...application, secret, release: THIS_RELEASE, ...FLAGS_FOR_OLDEST_PEER.machine };
   try {
     return await askDatabaseMachine(address, ca, path, body, schema);
   } catch (error) {

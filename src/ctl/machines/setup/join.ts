@@ -154,9 +154,7 @@ async function begin(host: Host, target: string, options: JoinOptions) {
 }
 
 /** A second site has its own etcd, and may have its own directory as the backup repository. */
-function forSecondSite(offer: Offer, scope: string, contact: string): Offer {
-  if (!offer.knowsSites)
-    throw new Error(`${contact} runs a release of Tenure without second sites; upgrade it first`);
+function forSecondSite(offer: Offer, scope: string): Offer {
   const { needs, cluster } = offer;
   const backup = needs?.backup && { ...needs.backup, files: needs.backup.files && [] };
   return {
@@ -184,7 +182,7 @@ export async function checkJoin(
   const inspect = async (application: object): Promise<Offer> => {
     const body = { ...application, system: found?.server.system, ...(site && { site }) };
     const answer = await askContact(contact, '/inspect', body, offerSchema);
-    return site === undefined ? answer : forSecondSite(answer, site, address.host);
+    return site === undefined ? answer : forSecondSite(answer, site);
   };
   const identity = found
     ? memberIdentity(found, options)
@@ -192,7 +190,7 @@ export async function checkJoin(
   const witness = options.witness === true;
   const request = (await readIfThere(layout.request)) ?? '';
   const applicant = { name: identity.name, address: identity.address, witness, request };
-  const offer = await inspect({ applicant, listening: [], waits: true });
+  const offer = await inspect({ applicant, listening: [] });
   if (offer.upgrade !== undefined && !witness)
     host.terminal.say(`Note: ${offer.upgrade}. A rollback needs both versions on this machine.`);
   const clones = !witness && !found;
@@ -278,14 +276,14 @@ function admissionStep(host: Host, machine: Machine, contact: Contact, system?: 
     // The key is on disk before the token is used, so that an interrupted join is recognized.
     const applicant = { name, address, witness, request: await ensureRequest(layout) };
     const admission = await askContact(contact, '/join', { applicant, system }, admissionSchema);
-    const { caKey, passwords, peers } = admission;
+    const { caKey, passwords, peers, inheritance } = admission;
     await writeAtomically(layout.caCert, contact.ca, 0o644);
     await writeAtomically(layout.cert, admission.certificate, 0o600);
     if (caKey) await writeAtomically(layout.caKey, caKey, 0o600);
     if (passwords) await writeAtomically(layout.passwords, passwordsText(passwords), 0o600);
     await writeLocalSecrets(layout, admission.secrets ?? []);
     const etcd3 = await installEtcdFiles(machine, admission.etcd3, admission.etcdFiles);
-    for (const warning of witness ? [] : await keepInheritance(layout, admission.inheritance))
+    for (const warning of inheritance ? await keepInheritance(layout, inheritance) : [])
       host.terminal.warn(`Warning: ${warning}.`);
     // An interrupted init may have left this file.
     await removeIfThere(layout.foundEtcd);

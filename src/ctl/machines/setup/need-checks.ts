@@ -18,7 +18,7 @@ import { volumeProblems } from './container/checks.ts';
 import { spaceProblems } from './disk-space.ts';
 import type { Host } from './install.ts';
 
-/** The machine as the checks of programs and ports must see it. An earlier release reports no needs. */
+/** The machine as the checks of programs and ports must see it. */
 export function withPresentBackup(machine: Machine, { needs }: Offer): Machine {
   if (needs === undefined) return machine;
   return {
@@ -36,12 +36,6 @@ export async function collationProblems(
   isAllowed: boolean,
 ): Promise<string[]> {
   if (needs === undefined || binDir === undefined) return [];
-  if (needs.collations === undefined) {
-    terminal.warn(
-      'Warning: collation versions were not compared, because the cluster runs an older Tenure.',
-    );
-    return [];
-  }
   const differences = await collationDifferences(needs.collations, {
     binDir,
     version,
@@ -65,12 +59,12 @@ export async function needProblems(
   { owner, terminal }: Pick<Host, 'owner' | 'terminal'>,
 ): Promise<string[]> {
   const problems = await spaceProblems(dataDirOf(machine), databaseBytes, needs?.tablespaces);
-  const unknown = needs?.postgres.unknown ?? ['this cluster, which runs an older Tenure'];
+  if (needs === undefined) return problems;
+  const { unknown } = needs.postgres;
   if (unknown.length > 0)
     terminal.warn(
       `Warning: extensions and locales were not checked for ${unknown[0]}${unknown.length > 1 ? ` and ${unknown.length - 1} more` : ''}.`,
     );
-  if (needs === undefined) return problems;
   problems.push(
     ...(await requirementProblems(needs.postgres, { binDir: machine.bin_dir, version, clock })),
   );
@@ -86,7 +80,7 @@ export async function needProblems(
       problems.push(`${path} must be empty for the tablespace ${name}; move its content away`);
   }
   problems.push(...(await missingFiles(needs, machine.bin_dir, owner.name)).map(describeMissing));
-  const { 'log.dir': logs, 'watchdog.device': watchdog } = needs.writable ?? {};
+  const { 'log.dir': logs, 'watchdog.device': watchdog } = needs.writable;
   if (logs !== undefined && !mayAccess(nearestExisting(logs)))
     problems.push(`log.dir needs a directory: ${shell('install', '-d', '-o', owner.name, logs)}`);
   if (watchdog !== undefined && !mayAccess(watchdog, constants.W_OK))

@@ -1,4 +1,5 @@
 /** The reasons to refuse a drain, and its plan. Pure. */
+import { isPeer } from '../../../core/model/release.ts';
 import { synchronousModeIn } from '../../../config/defaults.ts';
 import { parseBoolean } from '../../../config/schema/values.ts';
 import { isPaused } from '../../../core/model/cluster.ts';
@@ -53,20 +54,20 @@ export function drainProblems(facts: DrainFacts): string[] {
         : noSuchMember(facts, name),
     ];
   if (member.error !== null) return [`${name} does not answer (${member.error})`];
-  if (!member.tenure?.maintenance) return [`${name} ${CANNOT_DRAIN}`];
+  if (member.tenure === null) return [`${name} ${CANNOT_DRAIN}`];
   return [
     isPaused(view) ? 'the cluster is paused; run tenurectl resume first' : null,
     upgradeProblem(view),
     requestProblem(facts),
     leaderProblem(facts) ?? synchronousProblem(facts),
     ...followersOf(facts)
-      .filter(({ tenure }) => !tenure?.maintenance)
+      .filter(({ tenure }) => tenure === null)
       .map((follower) => `${follower.name} replicates from ${name} and ${CANNOT_DRAIN}`),
     quorumProblem(facts),
   ].filter((problem) => problem !== null);
 }
 
-const CANNOT_DRAIN = 'runs Patroni or an older Tenure, which ignores a drain';
+const CANNOT_DRAIN = 'runs Patroni, which ignores a drain';
 
 function requestProblem({ view: { failover }, name }: DrainFacts): string | null {
   return failover?.scheduledAt && [failover.leader, failover.candidate].includes(name)

@@ -182,7 +182,7 @@ export function unsettledMembers(
 
 function whyUninformed(cluster: LiveCluster, name: string): string | null {
   const member = liveMember(cluster, name);
-  if (!member?.tenure?.maintenance) return null;
+  if (!member?.tenure) return null;
   const { config } = cluster.view;
   const { config_revision: revision, binaries } = member.live.tenure ?? {};
   if (config.kind === 'valid' && revision !== config.modRevision)

@@ -72,8 +72,8 @@ export class Observer {
   /** Observes until the members have noticed a setting or a package that changed just before the command. */
   async settle({ view, members }: LiveCluster): Promise<LiveCluster> {
     const { clock, store } = this.#session;
-    // Patroni and older daemons do not report which configuration they have applied.
-    if (members.some(({ tenure }) => !tenure?.maintenance)) {
+    // Patroni does not report which configuration it has applied.
+    if (members.some(({ tenure }) => tenure === null)) {
       const configured = view.config.kind === 'valid' && view.config.values.loop_wait;
       await clock.wait(1000 * ((Number(configured) || DEFAULT_LOOP_WAIT_SECONDS) + 1));
     }

@@ -108,10 +108,10 @@ function warningsOf(cluster: LiveCluster, leader: LiveMember, state: State): str
       .filter((member) => strict && capable.length === 1 && capable.includes(member))
       .map(({ name }) => `commits wait while ${name} restarts, because of synchronous_mode_strict`),
     ...participants(cluster)
-      .filter(({ tenure }) => !tenure?.maintenance)
+      .filter(({ tenure }) => tenure === null)
       .map(
-        ({ name, tenure }) =>
-          `${name} runs ${tenure ? 'an older Tenure' : 'Patroni'}: its queries are not waited for, and its installed version is unknown`,
+        ({ name }) =>
+          `${name} runs Patroni: its queries are not waited for, and its installed version is unknown`,
       ),
     ...emptyStandbyNotes(cluster),
     ...(view.drained ?? [])

@@ -81,7 +81,7 @@ function memberOf(name: string, situation: Situation): LiveMember {
     role,
     ...(role === 'replica' && { replication_state: 'streaming' }),
     tags: drained?.includes(name) ? DRAINED_TAGS : {},
-    tenure: { version: '1', maintenance: true },
+    tenure: { version: '1' },
     ...keys?.[name],
   };
   const own: State =

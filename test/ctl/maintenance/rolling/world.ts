@@ -69,7 +69,7 @@ export class World {
     const sync_standby = synchronous?.filter((name) => name !== leader).join(',');
     if (synchronous !== null) await scene.put('sync', JSON.stringify({ leader, sync_standby }));
     for (const [name, { up, tags, patroni, replay }] of Object.entries(this.servers)) {
-      const tenure = patroni ? undefined : { version: '1', maintenance: true, replay };
+      const tenure = patroni ? undefined : { version: '1', replay };
       const [state, role] = [up ? 'running' : 'start failed', this.#role(name)];
       const key = { api_url: `http://${name}/patroni`, state, role, tags, tenure };
       await scene.put(`members/${name}`, JSON.stringify(key));
