@@ -3,8 +3,9 @@
  * Pure. The members wait with PostgreSQL stopped and their data in place. One of them clones the primary site and
  * becomes the leader, and the others then clone it, one at a time.
  */
-import { isPeer } from '../core/model/release.ts';
+
 import { type ClusterView, isPaused, type Member, type SiteCopy } from '../core/model/cluster.ts';
+import { isPeer } from '../core/model/release.ts';
 import { asksForStandbyCluster } from '../core/model/settings.ts';
 
 export interface SiteCopyFacts {

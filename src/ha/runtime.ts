@@ -3,15 +3,15 @@
  * files are interfaces, which the daemon and the simulator implement.
  */
 
-import { THIS_RELEASE } from '../base/version.ts';
-import { startRefusal } from '../core/model/release.ts';
 import type { Clock } from '../base/clock.ts';
 import type { Log } from '../base/log/log.ts';
 import { Measures } from '../base/measures.ts';
+import { THIS_RELEASE } from '../base/version.ts';
 import { WarnOnce } from '../base/warn-once.ts';
 import { newMemory } from '../core/memory/memory.ts';
 import type { CallbackEvent } from '../core/model/events.ts';
 import type { JobState, RequestAnswer, SqlFacts } from '../core/model/model.ts';
+import { startRefusal } from '../core/model/release.ts';
 import type { Settings } from '../core/model/settings.ts';
 import type { LeaderReport } from '../core/model/takeover.ts';
 import { longestCycleMs } from '../core/model/timing.ts';

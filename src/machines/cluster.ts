@@ -16,7 +16,7 @@ import type { KeyValue } from '../store/keyvalue.ts';
 import { describeFault, REBUILD_ADVICE } from './etcd/data-directory.ts';
 import type { EtcdState } from './etcd/membership.ts';
 import { hostOf, hostPort, httpsUrl, type Layout } from './layout.ts';
-import { statusOf } from './protocol.ts';
+import { askStatus } from './protocol.ts';
 import { EMPTY_REGISTRY, type Registry, registrySchema, vacated } from './registry.ts';
 import { knownVoters, type Machine, readMachine } from './settings.ts';
 
@@ -156,8 +156,8 @@ export class Cluster {
     const machines = registry.machines.map(async ({ address, witness, etcdFailed }) => {
       const wanted =
         voters.length < 3 && !etcdFailed && !members.some((one) => one.address === address);
-      const ready = wanted && (await statusOf(this.machine, address))?.ready === true;
-      return { address, witness, ready };
+      const status = wanted ? await askStatus(this.machine, address) : null;
+      return { address, witness, ready: status?.known === true && status.value.ready };
     });
     const [answers, hosts] = await Promise.all([Promise.all(asked), Promise.all(machines)]);
     return {

@@ -1,20 +1,25 @@
 /** The requests that the machine service answers, and their client. */
 
-import { UNKNOWN_RELEASE, UPDATE_PATHS } from '../core/model/release.ts';
-import { releaseRefusal } from '../base/version.ts';
 import { X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
+import type { IncomingMessage } from 'node:http';
 import type { RequestOptions } from 'node:https';
 import { connect, type DetailedPeerCertificate } from 'node:tls';
 import * as z from 'zod';
 import { messageOf } from '../base/errors.ts';
 import { bodyOf, sendRequest } from '../base/net/http.ts';
+import { valueAt } from '../base/objects.ts';
+import { releaseRefusal } from '../base/version.ts';
 import type { Address } from '../config/schema/address.ts';
 import type { Known } from '../core/model/known.ts';
+import { UNKNOWN_RELEASE, UPDATE_PATHS } from '../core/model/release.ts';
+import { REPORT_PART_MS } from '../postgres/exec/report-part.ts';
 import { poolName } from '../protocol/machine-services.ts';
+import { packedPartSchema } from '../protocol/report.ts';
 import { hostPort, type Layout } from './layout.ts';
 import { needsSchema } from './postgres/needs.ts';
-import { applicantSchema, MAX_MACHINES, Refusal } from './registry.ts';
+import { applicantSchema, MAX_MACHINES } from './registry.ts';
+import { reportSchema as rotationReportSchema } from './rotation/record.ts';
 import { secretsSchema } from './secrets/secrets.ts';
 import {
   addressSchema,
@@ -38,19 +43,19 @@ export const releaseSchema = z.object({ version: z.string(), oldestPeer: z.strin
  * Checks the release of another machine or site before its answer is used. One that states no release passes if its
  * answer has every field that this release requires.
  * @returns the answer, or a clause that follows the other side's name
- * @throws ZodError an accepted release has sent an invalid answer
  */
 export function acceptedAnswer<T>(schema: z.ZodType<T>, body: unknown): Known<T> {
-  const { release } = z.object({ release: releaseSchema.optional() }).parse(body);
-  const refusal = release
-    ? releaseRefusal(release)
-    : !schema.safeParse(body).success && UNKNOWN_RELEASE;
-  return refusal
-    ? { known: false, why: `${refusal}; ${UPDATE_PATHS}` }
-    : { known: true, value: schema.parse(body) };
+  const release = releaseSchema.safeParse(valueAt(body, ['release'])).data;
+  const refusal = release && releaseRefusal(release);
+  const parsed = schema.safeParse(body);
+  if (!refusal && parsed.success) return { known: true, value: parsed.data };
+  const unreadable = release
+    ? `runs Tenure ${release.version}, whose answer this release cannot read`
+    : UNKNOWN_RELEASE;
+  return { known: false, why: `${refusal ?? unreadable}; ${UPDATE_PATHS}` };
 }
 
-export const applicationSchema = z.object({
+const applicationSchema = z.object({
   secret: z.string().max(64),
   applicant: applicantSchema,
   release: releaseSchema.optional(),
@@ -105,14 +110,14 @@ export const admissionSchema = z.object({
 });
 
 /** The present certificate identifies the machine while etcd, and so the registry, is down. */
-export const renewalRequestSchema = z.object({
+const renewalRequestSchema = z.object({
   request: z.string(),
   certificate: z.string().optional(),
 });
 
-export const introductionSchema = z.object({ addresses: z.array(addressSchema).max(MAX_MACHINES) });
+const introductionSchema = z.object({ addresses: z.array(addressSchema).max(MAX_MACHINES) });
 
-export const renewalSchema = z.object({ certificate: z.string() });
+const renewalSchema = z.object({ certificate: z.string() });
 
 const presentedSchema = z.object({
   /** Of the certificate in server.pem. */
@@ -125,24 +130,25 @@ const presentedSchema = z.object({
   ),
 });
 
-export const statusSchema = z.object({
+/** The optional fields are absent while the service waits for a recovery or for its address. `problems` then says so. */
+const statusSchema = z.object({
   /** Its etcd member runs, or would start at once. */
   ready: z.boolean(),
   /** The membership that its files and HAProxy reflect; see `Snapshot.membership`. */
   applied: z.string().nullable(),
   /** The databases in which its PgBouncer calls the lookup function. Absent: possibly all. */
   lookupDatabases: z.array(z.string()).optional(),
-  /** The revision of `/config` that its duties last followed; `problems` has their failures. Absent: an older release. */
+  /** The revision of `/config` that its duties last followed; `problems` has their failures. */
   configRevision: z.int().optional(),
-  /** Which state of the secrets its files have; see `versionOf`. Earlier releases omit it. */
+  /** Which state of the secrets its files have; see `versionOf`. */
   secrets: z.string().optional(),
-  /** Whether its daemon reads those files. Earlier releases omit it. */
-  daemonSecrets: z.enum(['read', 'pending', 'ignored', 'stopped']).optional(),
-  /** The state of the secrets that its duties have followed and reloaded. Release 0.5.0 omits it. */
+  /** Whether its daemon reads those files. */
+  daemonSecrets: z.enum(['read', 'pending', 'stopped']).optional(),
+  /** The state of the secrets that its duties have followed and reloaded. */
   secretsLoaded: z.string().nullable().optional(),
   presented: presentedSchema.optional(),
   problems: z.array(z.string()),
-  /** The parts of `tenure.pools` that are not in effect there. Earlier releases omit it. */
+  /** The parts of `tenure.pools` that are not in effect there. Absent on a witness. */
   poolRemarks: z.array(z.string()).optional(),
   /** The pools that could not replace their connections. Absent: unknown. */
   stalePasswords: z.array(poolName()).readonly().optional(),
@@ -190,33 +196,68 @@ export function fetchAuthority(
   });
 }
 
-/** Sends a request to a database machine of the cluster with this CA, under whichever name it is reached. */
-export async function askDatabaseMachine<T>(
-  contact: Address,
-  ca: string,
-  path: '/inspect' | '/join' | '/site/join' | '/renew',
-  body: object,
-  schema: z.ZodType<T>,
-): Promise<T> {
-  const options: RequestOptions = {
-    ...contact,
-    ca,
-    path,
-    checkServerIdentity: (_host, { subject }) =>
-      subject.OU === DATABASE_UNIT
-        ? undefined
-        : new Error('it is a witness; name a database machine instead'),
-  };
-  const timeoutMs = REQUEST_MS + (path === '/inspect' ? INSPECTION_MS : 0);
-  const answer = acceptedAnswer(schema, await post(options, body, timeoutMs));
-  if (!answer.known) throw new Error(`${contact.host} ${answer.why}`);
-  return answer.value;
+/** One request of tenure-machine. Its server and its callers share this definition, so their types agree. */
+export interface MachineRequest<Body, Answer> {
+  readonly path: string;
+  readonly body: z.ZodType<unknown, Body>;
+  readonly answer: z.ZodType<Answer>;
+  readonly timeoutMs: number;
 }
 
-/** Null: the machine's service does not answer. */
-export async function statusOf(machine: Machine, address: string): Promise<Status | null> {
-  return statusSchema.nullable().parse(await askPeer(machine, address, '/status', {}));
+export function machineRequest<Body extends z.ZodType, Answer>(
+  path: string,
+  body: Body,
+  answer: z.ZodType<Answer>,
+  timeoutMs: number,
+) {
+  return { path, body, answer, timeoutMs } as const;
 }
+
+/** `isRefusal`: the machine has denied the request, so repeating it does not help. */
+export type Asked<T> = Known<T> & { readonly isRefusal?: boolean };
+
+export const noBody = z.unknown();
+export const INSPECT = machineRequest(
+  '/inspect',
+  applicationSchema,
+  offerSchema,
+  REQUEST_MS + INSPECTION_MS,
+);
+export const JOIN = machineRequest('/join', applicationSchema, admissionSchema, REQUEST_MS);
+export const RENEW = machineRequest('/renew', renewalRequestSchema, renewalSchema, REQUEST_MS);
+export const STATUS = machineRequest('/status', noBody, statusSchema, STATUS_MS);
+export const ROTATION = machineRequest('/rotation', noBody, rotationReportSchema, 5000);
+export const REPORT = machineRequest(
+  '/report',
+  z.object({}),
+  packedPartSchema(),
+  REPORT_PART_MS + 15_000,
+);
+export const INTRODUCE = machineRequest('/introduce', introductionSchema, noBody, STATUS_MS);
+
+/** Sends a request to a database machine of the cluster with this CA, under whichever name it is reached. */
+export async function askDatabaseMachine<Body, Answer>(
+  contact: Address,
+  ca: string,
+  request: MachineRequest<Body, Answer>,
+  body: NoInfer<Body>,
+): Promise<Asked<Answer>> {
+  const checkServerIdentity: RequestOptions['checkServerIdentity'] = (_host, { subject }) =>
+    subject.OU === DATABASE_UNIT
+      ? undefined
+      : new Error('it is a witness; name a database machine instead');
+  const sent = await send(
+    { ...contact, ca, checkServerIdentity },
+    { ...request, answer: noBody },
+    body,
+  );
+  if (!sent.known) return sent;
+  const answer = acceptedAnswer(request.answer, sent.value);
+  return answer.known ? answer : { known: false, why: `${contact.host} ${answer.why}` };
+}
+
+export const askStatus = (machine: Machine, address: string): Promise<Known<Status>> =>
+  askMachine(machine, address, STATUS, {});
 
 /** Tells the machine at `address` where etcd has a quorum. @returns whether its service took note */
 export async function introduce(
@@ -224,11 +265,7 @@ export async function introduce(
   address: string,
   addresses: readonly string[],
 ): Promise<boolean> {
-  return (await askPeer(machine, address, '/introduce', { addresses })) !== null;
-}
-
-function askPeer(machine: Machine, address: string, path: string, body: object): Promise<unknown> {
-  return requestPeer(machine, address, path, body, STATUS_MS).catch(() => null);
+  return (await askMachine(machine, address, INTRODUCE, { addresses: [...addresses] })).known;
 }
 
 export async function readTls(layout: Layout): Promise<Record<'ca' | 'cert' | 'key', string>> {
@@ -238,40 +275,64 @@ export async function readTls(layout: Layout): Promise<Record<'ca' | 'cert' | 'k
   return { ca, cert, key };
 }
 
-/** Sends a request with this machine's certificate. @throws Refusal, Error */
-export async function requestPeer(
+/** Sends a request with this machine's certificate. Never rejects. */
+export async function askMachine<Body, Answer>(
   { layout, ports }: Machine,
-  address: string,
-  path: string,
-  body: object,
-  timeoutMs: number,
-): Promise<unknown> {
-  const options = { host: address, port: ports.machine, path, ...(await readTls(layout)) };
-  return await post(options, body, timeoutMs);
+  host: string,
+  request: MachineRequest<Body, Answer>,
+  body: NoInfer<Body>,
+  options: RequestOptions = {},
+): Promise<Asked<Answer>> {
+  const tls = await readTls(layout).catch(messageOf);
+  if (typeof tls === 'string') return { known: false, why: tls };
+  return await send({ host, port: ports.machine, ...tls, ...options }, request, body);
 }
 
-/** @throws Refusal the machine denied the request */
-export async function post(
+/**
+ * Silence, a refusal and an answer that does not fit the schema are all unknown (rule S4). None of them shows that the
+ * machine is off, or that it has nothing to report. Never rejects.
+ */
+export async function send<Body, Answer>(
   target: RequestOptions,
-  body: object,
-  timeoutMs: number,
-): Promise<unknown> {
+  { path, answer, timeoutMs }: MachineRequest<Body, Answer>,
+  body: NoInfer<Body>,
+): Promise<Asked<Answer>> {
   const signal = AbortSignal.timeout(timeoutMs);
   const options = {
     ...target,
+    path,
     protocol: 'https:',
     method: 'POST',
     rejectUnauthorized: true,
     signal,
   };
+  const read = async (response: IncomingMessage): Promise<Asked<Answer>> => {
+    const text = await bodyOf(response);
+    if (response.statusCode === 403) return { known: false, why: text, isRefusal: true };
+    if (response.statusCode !== 200) throw new Error(text);
+    const parsed = answer.safeParse(JSON.parse(text));
+    if (parsed.success) return { known: true, value: parsed.data };
+    throw new Error(`this release of Tenure cannot read its answer to ${path}`);
+  };
   try {
-    return await sendRequest<unknown>({ options, body: JSON.stringify(body) }, async (response) => {
-      const text = await bodyOf(response);
-      if (response.statusCode === 200) return JSON.parse(text);
-      throw response.statusCode === 403 ? new Refusal(text) : new Error(text);
-    });
+    return await sendRequest({ options, body: JSON.stringify(body) }, read);
   } catch (error) {
-    if (error instanceof Refusal) throw error;
-    throw new Error(`${target.host}: ${signal.aborted ? 'no answer' : messageOf(error)}`);
+    return {
+      known: false,
+      why: `${target.host}: ${signal.aborted ? 'no answer' : messageOf(error)}`,
+    };
   }
+}
+
+/** The first answer that arrives, or the reasons of all machines. */
+export function firstKnown<T>(asked: readonly Promise<Known<T>>[]): Promise<Known<T>> {
+  const answered = asked.map(async (one) => {
+    const answer = await one;
+    if (answer.known) return answer;
+    throw new Error(answer.why);
+  });
+  return Promise.any(answered).catch(({ errors }: AggregateError) => ({
+    known: false,
+    why: errors.map(messageOf).join('; '),
+  }));
 }

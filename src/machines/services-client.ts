@@ -1,33 +1,39 @@
 /** Inspects and restarts the services of any machine through its tenure-machine. */
+
 import * as z from 'zod';
 import { clock } from '../base/clock.ts';
-import { messageOf } from '../base/errors.ts';
 import { pollUntil } from '../base/wait.ts';
 import {
   type MachineServices,
   type Obstacle,
   obstacleSchema,
-  type RestartRequest,
+  restartRequestSchema,
   SERVICE_TITLES,
   type ServiceName,
   type ServiceReport,
   serviceReportSchema,
-  UPDATE_SERVICES,
 } from '../protocol/machine-services.ts';
 import { Cluster, type Snapshot } from './cluster.ts';
-import { requestPeer } from './protocol.ts';
-import { Refusal } from './registry.ts';
+import { overviewSchema } from './health/overview.ts';
+import { askMachine, machineRequest } from './protocol.ts';
 import { type Machine, readMachine } from './settings.ts';
 
-const INSPECT_MS = 8000;
-const RESTART_MS = 60_000;
 const EXIT_WAIT = { limitMs: 10_000, everyMs: 250 };
 const RETURN_WAIT = { limitMs: 120_000, everyMs: 250 };
 const REGISTRY_MS = 10_000;
-/** How earlier releases refuse a request that they do not know. */
-export const UNKNOWN_REQUEST = /no such request|admits no machines/;
 
-const answerSchema = z.object({ obstacle: obstacleSchema.nullable() });
+export const SERVICES = machineRequest(
+  '/services',
+  z.object({ cached: z.boolean().default(false) }),
+  serviceReportSchema.extend({ overview: overviewSchema() }),
+  8000,
+);
+export const RESTART = machineRequest(
+  '/restart',
+  restartRequestSchema,
+  z.object({ obstacle: obstacleSchema.nullable() }),
+  60_000,
+);
 
 export function machineServices(
   machine: Machine,
@@ -51,23 +57,14 @@ export function machineServices(
       );
     },
     async restart(address, request) {
-      const obstacle = await requestRestart(machine, address, request);
+      const answer = await askMachine(machine, address, RESTART, request);
+      if (!answer.known) return { why: answer.why, temporary: !answer.isRefusal };
+      const { obstacle } = answer.value;
       if (obstacle === null && request.service === 'machine' && !request.dryRun)
         await waitForExit(machine, address, request.instance);
       return obstacle;
     },
   };
-}
-
-function requestRestart(
-  machine: Machine,
-  address: string,
-  request: RestartRequest,
-): Promise<Obstacle | null> {
-  return requestPeer(machine, address, '/restart', request, RESTART_MS).then(
-    (answer) => answerSchema.parse(answer).obstacle,
-    (error: unknown) => ({ why: messageOf(error), temporary: !(error instanceof Refusal) }),
-  );
 }
 
 /** tenure-machine exits after its answer. A caller that still saw it would repeat the request, and get a reset. */
@@ -78,20 +75,12 @@ async function waitForExit(machine: Machine, address: string, instance: string):
 }
 
 async function inspect(machine: Machine, address: string): Promise<ServiceReport> {
-  try {
-    return serviceReportSchema.parse(
-      await requestPeer(machine, address, '/services', {}, INSPECT_MS),
-    );
-  } catch (error) {
-    return failedReport(error);
-  }
+  const answer = await askMachine(machine, address, SERVICES, {});
+  return answer.known ? answer.value : failedReport(answer.why);
 }
 
-export function failedReport(error: unknown): ServiceReport {
-  if (!(error instanceof Refusal && UNKNOWN_REQUEST.test(error.message)))
-    return { services: [], error: `its tenure-machine does not answer (${messageOf(error)})` };
-  const remedy = `install this release there, and run ${UPDATE_SERVICES}`;
-  return { services: [], older: true, error: `it runs an older tenure-machine; ${remedy}` };
+export function failedReport(why: string): ServiceReport {
+  return { services: [], error: `its tenure-machine does not answer (${why})` };
 }
 
 /** Returns when the service serves again, or at once if it does not run. @throws Error with the cause */
@@ -105,8 +94,8 @@ export async function restartAndWait(
   let instance: string | undefined;
   const away = { why: 'it has not come back', temporary: true };
   const advance = async (): Promise<Obstacle | null> => {
-    const { error, older, services: running } = await services.inspect(address);
-    if (error !== undefined) return { why: error, temporary: !older };
+    const { error, services: running } = await services.inspect(address);
+    if (error !== undefined) return { why: error, temporary: true };
     const now = running.find((one) => one.service === service);
     instance ??= now?.instance;
     if (instance === undefined || (now === undefined && service === 'haproxy-sessions'))

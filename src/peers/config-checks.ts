@@ -9,34 +9,33 @@ import {
   configCheckSchema,
 } from '../protocol/config-check.ts';
 import type { MemberApi } from './member-api.ts';
-import { fieldsOf, lacksRoute, refusalOf } from './member-status.ts';
+import { fieldsOf, refusalOf } from './member-status.ts';
 
 /** By member. A string is the reason why the member made no check. */
 export type MemberChecks = ReadonlyMap<string, ConfigCheck | string>;
 
 const PATRONI = 'it runs Patroni';
-export const OLDER_DAEMON = 'it runs an older Tenure';
 
 export function changes({ before, after }: ConfigChange, ...path: readonly string[]): boolean {
   return !isDeepStrictEqual(valueAt(before, path), valueAt(after, path));
 }
 
-/** The changed keys that an older daemon ignores, although it confirms their revision. */
-export function newerKeysIn(change: ConfigChange): string[] {
-  return [
-    'backup',
-    'client_networks',
-    'log_connections',
-    'spread_reads',
-    'reads_on_primary',
-    'maximum_lag_on_reads',
-  ].flatMap((key) => (changes(change, 'tenure', key) ? `tenure.${key}` : []));
-}
+/** The keys under `tenure` whose effect depends on a member's machine or its own file. */
+const CHECKED_KEYS = [
+  'backup',
+  'client_networks',
+  'log_connections',
+  'spread_reads',
+  'reads_on_primary',
+  'maximum_lag_on_reads',
+];
 
 /** Other changes, such as a pause, must not wait for a member that is down. */
 export function dependsOnMachines(change: ConfigChange): boolean {
   return (
-    change.without !== undefined || changes(change, 'postgresql') || newerKeysIn(change).length > 0
+    change.without !== undefined ||
+    changes(change, 'postgresql') ||
+    CHECKED_KEYS.some((key) => changes(change, 'tenure', key))
   );
 }
 
@@ -51,7 +50,6 @@ export async function checkOn(
     .send(member, 'POST', 'api/db/config/check', timeoutMs, change)
     .catch(messageOf);
   if (typeof answer === 'string') return answer;
-  if (lacksRoute(answer)) return OLDER_DAEMON;
   return configCheckSchema().safeParse(fieldsOf(answer.text)).data ?? refusalOf('it', answer);
 }
 

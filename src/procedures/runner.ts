@@ -1,9 +1,9 @@
 /** Runs a maintenance procedure: observe, take the next step, record it in etcd, act. */
 
-import { releaseRefusals } from '../core/model/release.ts';
 import { messageOf } from '../base/errors.ts';
 import type { ClusterView } from '../core/model/model.ts';
 import { procedureLine } from '../core/model/procedure.ts';
+import { releaseRefusals } from '../core/model/release.ts';
 import { Claim, readWhenIdle, Superseded } from './claim.ts';
 import { CtlError } from './errors.ts';
 import { causesOf, observeMembers } from './members.ts';

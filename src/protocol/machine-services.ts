@@ -1,6 +1,8 @@
 /** The services of the machines that `init` and `join` set up, as `restart --rolling` and `doctor` see them. */
+
 import { z } from 'zod';
 import { sudo } from '../base/system-commands.ts';
+import type { Known } from '../core/model/known.ts';
 import { fileFacts } from './files.ts';
 import type { Parsed } from './parsed.ts';
 import { disks } from './resources.ts';
@@ -77,7 +79,7 @@ const machineHealth = () =>
     pools: z
       .object({
         isShared: z.boolean(),
-        /** In server connections of all machines. Earlier releases count those of one. */
+        /** In server connections of all machines. */
         shortage: z.object({ needed: z.number(), share: z.number() }).optional(),
         /** The pools whose clients have waited longest. `cause` is `login`, `size` or `budget`. */
         starved: z
@@ -126,7 +128,7 @@ export type ProxyLoad = MachineHealth['proxies'][number];
 
 export const serviceReportSchema = z.object({
   services: z.array(runningServiceSchema),
-  health: machineHealth().optional(),
+  health: machineHealth(),
 });
 
 export const restartRequestSchema = z.object({
@@ -147,11 +149,9 @@ export type Obstacle = z.infer<typeof obstacleSchema>;
 export interface ServiceReport {
   /** Empty if there is an `error`. */
   readonly services: readonly RunningService[];
-  /** Older releases omit it. */
+  /** Absent if there is an `error`. */
   readonly health?: MachineHealth | undefined;
   readonly error?: string;
-  /** Its tenure-machine is of a release that cannot restart services. */
-  readonly older?: true;
 }
 
 export interface MachineReport extends ServiceReport {
@@ -171,14 +171,12 @@ export const UPDATE_SERVICES = sudo('tenurectl update-services');
 /** How far the tenure-machine of a database machine has followed `/config`. */
 export interface MachineProgress {
   readonly name: string;
-  /** Null: it does not answer. */
-  readonly status: {
-    /** Absent: an older release. */
+  readonly status: Known<{
+    /** Absent while the service waits for a recovery or for its address. */
     readonly configRevision?: number | undefined;
     readonly problems: readonly string[];
-    /** Absent: a release without `tenure.pools`. */
     readonly poolRemarks?: readonly string[] | undefined;
-  } | null;
+  }>;
 }
 
 /** Begins a fault of an etcd member whose data may be intact, on a disk that cannot be used now. */

@@ -114,6 +114,9 @@ it("refuses the offer of a cluster that lacks what this release's checks need", 
   const schema = offerSchema.pick({ needs: true });
   const postgres = { extensions: [], libraries: [], locales: [], unknown: [] };
   const needs = { postgres, tablespaces: [], programs: {}, files: {}, writable: {} };
-  expect(acceptedAnswer(schema, { needs })).toHaveProperty('why', expect.stringContaining('too old'));
+  expect(acceptedAnswer(schema, { needs })).toHaveProperty(
+    'why',
+    expect.stringContaining('too old'),
+  );
   expect(acceptedAnswer(schema, { needs: { ...needs, collations: {} } }).known).toBe(true);
 });

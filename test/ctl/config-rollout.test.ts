@@ -1,7 +1,7 @@
 /** `edit-config`: list items and the report after the write. */
 import { expect, it, vi } from 'vitest';
 import { type Rollout, rolloutLines } from '../../src/ctl/config/rollout-report.ts';
-import { dependsOnMachines, OLDER_DAEMON } from '../../src/peers/config-checks.ts';
+import { dependsOnMachines } from '../../src/peers/config-checks.ts';
 import { drive } from './maintenance/drive.ts';
 import { Scene } from './scene.ts';
 
@@ -72,10 +72,10 @@ it('fails if etcd stops answering before the members are asked', async () => {
 });
 
 const member = (state: Rollout['members'][number]['state']) => ({
-  members: [{ name: 'db1', confirms: state !== null, state }],
+  members: [{ name: 'db1', state }],
 });
-const machine = (status: NonNullable<Rollout['machines']>[number]['status']) => ({
-  machines: [{ name: 'db1', status }],
+const machine = (value: { configRevision: number; problems: string[] } | null) => ({
+  machines: [{ name: 'db1', status: value ? { known: true as const, value } : { known: false as const, why: 'off' } }],
 });
 
 const RESTRICTION = { before: {}, after: { tenure: { client_networks: ['10.0.0.0/8'] } } };
@@ -109,13 +109,7 @@ it.each<[Partial<Rollout>, RegExp]>([
     }),
     /^db1: has not applied/,
   ],
-  [machine({ problems: [] }), /^db1: tenure-machine is of an older release/],
   [machine(null), /^db1: tenure-machine does not answer/],
-  [{ checks: new Map([['db1', OLDER_DAEMON]]) }, /^db1: .*ignores tenure.backup/],
-  [
-    { change: RESTRICTION, checks: new Map([['db1', OLDER_DAEMON]]) },
-    /^db1: .*ignores tenure.client_networks/,
-  ],
   [{ machines: null, slots: ['db1', 'db2'] }, /^Applied on db1\ndb2: is off/],
 ])('reports a rollout with %j', (changes, expected) => {
   const { applied, remarks } = rolloutLines({

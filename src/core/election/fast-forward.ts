@@ -4,10 +4,10 @@
  * new LSN, so a failed attempt costs only time.
  */
 
-import { isPeer } from '../model/release.ts';
 import { formatLsn } from '../model/lsn.ts';
 import type { Memory } from '../model/memory.ts';
 import type { ClusterView, Decision, Observation, Upstream } from '../model/model.ts';
+import { isPeer } from '../model/release.ts';
 import type { RuleId } from '../model/rules.ts';
 import { walPosition } from '../model/wal-position.ts';
 import { decision, memberNamed, type Situation } from '../situation.ts';

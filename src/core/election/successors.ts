@@ -1,9 +1,9 @@
 /** Lists the failover candidates of a leader that is about to step down. */
 
-import { isPeer } from '../model/release.ts';
 import { sortsDifferently } from '../model/collations.ts';
 import { isDamaged } from '../model/damage.ts';
 import type { ClusterView } from '../model/model.ts';
+import { isPeer } from '../model/release.ts';
 import { isHeldBack } from '../model/replay-obstacle.ts';
 import type { Settings } from '../model/settings.ts';
 import { staysOutOfRace } from '../model/tags.ts';

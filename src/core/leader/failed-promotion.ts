@@ -1,10 +1,11 @@
 /** Rules for a member that has won the leader key and fails to become the primary. */
-import { isPeer } from '../model/release.ts';
+
 import { mayLead } from '../election/candidacy.ts';
 import { requestedFailover } from '../election/requested-candidate.ts';
 import { failoverPossible } from '../election/successors.ts';
 import { failedPromotion } from '../memory/job-results.ts';
 import type { Decision, Member } from '../model/model.ts';
+import { isPeer } from '../model/release.ts';
 import { rejoinBackoffMs } from '../model/timing.ts';
 import { decision, runsAsPrimary, runsAsStandby, type Situation } from '../situation.ts';
 import { activeSync, electors, syncEligibility } from '../sync/eligibility.ts';

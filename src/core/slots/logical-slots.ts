@@ -1,11 +1,11 @@
 /** Which permanent logical slots a member keeps, and which copies must not survive its promotion. */
 
-import { isPeer } from '../model/release.ts';
 import type { LogicalStatus } from '../model/cluster.ts';
 import type { LogicalSlotsTask } from '../model/logical-slots.ts';
 import { formatLsn } from '../model/lsn.ts';
 import type { Observation, SlotFacts, SqlFacts } from '../model/model.ts';
 import { slotName } from '../model/names.ts';
+import { isPeer } from '../model/release.ts';
 import type { KeptSlot } from '../model/settings.ts';
 import { standbyLsn } from '../model/wal-position.ts';
 import { memberNamed, type Situation, upstreamOf } from '../situation.ts';
@@ -56,9 +56,7 @@ export function logicalTask(situation: Situation, sql: SqlFacts): LogicalSlotsTa
   const others = cluster.members
     .filter(({ name, state }) => name !== observation.name && ANSWERS_SOON.includes(state))
     .flatMap((member) => upstreamOf(member) ?? []);
-  const createsFailover = cluster.members.every(
-    (one) => isPeer(one) || one.leaseId === null,
-  );
+  const createsFailover = cluster.members.every((one) => isPeer(one) || one.leaseId === null);
   return {
     role,
     slots,

@@ -1,6 +1,7 @@
 /** The changes of a cluster's role that an edit of `/config` must not make. */
-import { releaseRefusals } from '../model/release.ts';
+
 import type { Member } from '../model/model.ts';
+import { releaseRefusals } from '../model/release.ts';
 import { asksForStandbyCluster, isDrill } from '../model/settings.ts';
 
 type Config = Readonly<Record<string, unknown>>;

@@ -1,5 +1,5 @@
 /** Counts the votes for a takeover (rule S13), and chooses among the members that cast them. */
-import { isPeer } from '../model/release.ts';
+
 import { supportsFastForward, type WalSource } from '../election/fast-forward.ts';
 import { isSuspect, wasRecentlyDeposed } from '../election/last-choice.ts';
 import { missingOn } from '../election/missing-software.ts';
@@ -12,6 +12,7 @@ import {
 } from '../election/ranking.ts';
 import { slotCopiesOf } from '../election/slot-copies.ts';
 import type { ClusterView, SyncKey } from '../model/cluster.ts';
+import { isPeer } from '../model/release.ts';
 import type { Vote } from '../model/takeover.ts';
 import { memberNamed, upstreamOf } from '../situation.ts';
 import { isSynchronous } from '../sync/eligibility.ts';

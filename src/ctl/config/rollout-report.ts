@@ -1,12 +1,6 @@
 /** Reports where a stored change of `/config` applies, and what is left to do. Pure. */
 import { slotName } from '../../core/model/names.ts';
-import {
-  byMembers,
-  changes,
-  type MemberChecks,
-  newerKeysIn,
-  OLDER_DAEMON,
-} from '../../peers/config-checks.ts';
+import { byMembers, changes, type MemberChecks } from '../../peers/config-checks.ts';
 import type { State } from '../../peers/member-status.ts';
 import type { ConfigChange } from '../../protocol/config-check.ts';
 import type { MachineProgress } from '../../protocol/machine-services.ts';
@@ -30,8 +24,6 @@ export interface Rollout {
   readonly revision: number;
   readonly members: readonly {
     readonly name: string;
-    /** The first releases do not report the revision that they have applied. */
-    readonly confirms: boolean;
     /** A string is the reason why the member did not answer. Null: it runs Patroni. */
     readonly state: State | string | null;
   }[];
@@ -52,14 +44,17 @@ function concernedMachines({ change, machines }: Rollout): readonly MachineProgr
 export function awaited(rollout: Rollout): string[] {
   const { members, revision } = rollout;
   const daemons = members.filter(
-    ({ state, confirms }) =>
-      confirms && typeof state !== 'string' && (state?.tenure?.config_revision ?? 0) < revision,
+    ({ state }) =>
+      state !== null &&
+      typeof state !== 'string' &&
+      (state.tenure?.config_revision ?? 0) < revision,
   );
   const services = concernedMachines(rollout).filter(
     ({ status }) =>
-      status?.configRevision !== undefined &&
-      (status.configRevision < revision ||
-        status.problems.some((one) => one.endsWith(NOT_APPLIED_YET))),
+      status.known &&
+      status.value.configRevision !== undefined &&
+      (status.value.configRevision < revision ||
+        status.value.problems.some((one) => one.endsWith(NOT_APPLIED_YET))),
   );
   return [...daemons, ...services].map(({ name }) => name);
 }
@@ -133,22 +128,15 @@ function daemonRemarks(state: State | string | null): string[] {
     ];
   if (state.state !== 'running')
     return ['PostgreSQL is not running; the change applies when it starts'];
-  if (state.tenure?.config_revision === undefined)
-    return ['has not confirmed the change, and applies it within loop_wait'];
   const pending = Object.keys(state.pending_restart_reason ?? {}).join(', ') || 'some settings';
   return state.pending_restart
     ? [`a restart is needed for ${pending}; run tenurectl restart --rolling --pending`]
     : [];
 }
 
-function checkRemarks({ checks, change }: Rollout, name: string): string[] {
+function checkRemarks({ checks }: Rollout, name: string): string[] {
   const check = checks.get(name);
   if (check === undefined) return [];
-  const ignored = check === OLDER_DAEMON ? newerKeysIn(change) : [];
-  if (ignored.length > 0)
-    return [
-      `runs an older Tenure, which ignores ${ignored.join(' and ')} in the dynamic configuration; upgrade it, and run tenurectl restart --rolling --pending`,
-    ];
   if (typeof check === 'string') return ['its own file may override the change'];
   return [
     ...check.overrides.map(({ key, by }) => `${key} is overridden by ${by}`),
@@ -160,13 +148,8 @@ function checkRemarks({ checks, change }: Rollout, name: string): string[] {
 function machineRemarks(rollout: Rollout, name: string): readonly string[] {
   const machine = concernedMachines(rollout).find((one) => one.name === name);
   if (machine === undefined) return [];
-  if (machine.status === null)
+  if (!machine.status.known)
     return ['tenure-machine does not answer; it applies its part of the change when it runs'];
-  const { configRevision, problems, poolRemarks } = machine.status;
-  const pools = changes(rollout.change, 'tenure', 'pools') ? poolRemarks : [];
-  if (configRevision === undefined || pools === undefined)
-    return [
-      'tenure-machine is of an older release and ignores the change; upgrade Tenure and restart that service',
-    ];
-  return [...problems, ...pools];
+  const { problems, poolRemarks = [] } = machine.status.value;
+  return changes(rollout.change, 'tenure', 'pools') ? [...problems, ...poolRemarks] : problems;
 }

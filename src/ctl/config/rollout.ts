@@ -1,5 +1,3 @@
-/** What `edit-config` does around its write: it asks the members first, and then reports where the change applies. */
-import { isPeer } from '../../core/model/release.ts';
 import { isDeepStrictEqual } from 'node:util';
 import { messageOf } from '../../base/errors.ts';
 import { pollUntil } from '../../base/wait.ts';
@@ -124,7 +122,7 @@ async function waitForRollout(
           : typeof last === 'string'
             ? last
             : await stateOf(session, member);
-      return { name: member.name, confirms: isPeer(member), state };
+      return { name: member.name, state };
     });
     const [answers, machines = null] = await Promise.all([
       Promise.all(asked),

@@ -8,7 +8,7 @@ import { keeperWarning, switchProblem } from '../../core/model/in-progress.ts';
 import { slotName } from '../../core/model/names.ts';
 import { type Cluster, type Snapshot, withCluster } from '../../machines/cluster.ts';
 import { isStandby, literal, remoteSql } from '../../machines/postgres/sql.ts';
-import { statusOf } from '../../machines/protocol.ts';
+import { askStatus } from '../../machines/protocol.ts';
 import { type Entry, vacated, withoutMachine } from '../../machines/registry.ts';
 import type { Machine } from '../../machines/settings.ts';
 import type { ProcedureDefinition } from '../../procedures/procedure.ts';
@@ -37,13 +37,13 @@ export async function listMachines(
   const rows = snapshot.registry.machines.map(async ({ name, address, witness }) => {
     const member = members.find((one) => one.address === address);
     const seat = member?.id === leaderId ? 'leader' : member?.learner ? 'learner' : 'voter';
-    const status = await statusOf(cluster.machine, address);
+    const status = await askStatus(cluster.machine, address);
     return [
       name,
       address,
       witness ? 'witness' : 'database',
       member === undefined ? 'none' : `${seat}${member.healthy ? '' : ' (down)'}`,
-      status === null ? 'no answer' : status.problems.join('; ') || 'running',
+      status.known ? status.value.problems.join('; ') || 'running' : 'no answer',
     ];
   });
   const columns = ['Member', 'Address', 'Kind', 'etcd', 'Service'].map((title) => ({ title }));
@@ -172,7 +172,7 @@ async function unattendedProxies(machine: Machine, { registry }: Snapshot): Prom
   const asked = registry.machines.map(async ({ name, address, witness }) =>
     !witness &&
     (await isReachable(address, machine.ports.primary)) &&
-    (await statusOf(machine, address)) === null
+    !(await askStatus(machine, address)).known
       ? [name]
       : [],
   );
@@ -276,7 +276,7 @@ const hasLeft =
 /** Holds once a voter that was turned into a learner has started again, unless its machine is down. */
 const learnerRuns: ready.Condition = async ({ machine }, { members, registry }) => {
   for (const address of awaitedLearners(members, registry.machines))
-    if ((await statusOf(machine, address)) !== null)
+    if ((await askStatus(machine, address)).known)
       return `the etcd learner on ${address} has not started`;
   return null;
 };

@@ -6,11 +6,12 @@ import { sudo } from '../../base/system-commands.ts';
 import { RESTRICT_CLIENTS } from '../../config/access.ts';
 import { loadClientFile } from '../../config/client.ts';
 import { waitsForDelay } from '../../core/model/delayed-standby.ts';
+import type { Known } from '../../core/model/known.ts';
 import { type Cluster, type Snapshot, withCluster } from '../../machines/cluster.ts';
 import { nextEtcdChange } from '../../machines/etcd/membership.ts';
 import { hostPort, httpsUrl, type Layout, localAddress } from '../../machines/layout.ts';
 import { isStandby, remoteSql, type Sql } from '../../machines/postgres/sql.ts';
-import { statusOf } from '../../machines/protocol.ts';
+import { askStatus, type Status } from '../../machines/protocol.ts';
 import { mayHavePrimary } from '../../machines/sites/record.ts';
 import { findProgram, output } from '../../machines/system/programs.ts';
 import { HttpMemberApi } from '../../peers/member-api.ts';
@@ -103,7 +104,8 @@ export const etcdRests: Condition = async (cluster, snapshot) => {
   const change = nextEtcdChange(state);
   if (change === null) return null;
   const leader = state.members.find(({ id }) => id === state.leaderId)?.address ?? '';
-  const problems = (await statusOf(cluster.machine, leader))?.problems ?? ['it does not answer'];
+  const status = await askStatus(cluster.machine, leader);
+  const problems = status.known ? status.value.problems : ['it does not answer'];
   const why = problems.length > 0 ? ` (${problems.join('; ')})` : '';
   return `tenure-machine on ${leader} has yet to ${describeAwaited(change, state.removed)}${why}`;
 };
@@ -133,13 +135,16 @@ export const machinesAgree: Condition = async ({ machine }, { registry, membersh
   if (!registry.machines.some(({ name }) => name === machine.name))
     return 'tenure-machine has not registered this machine';
   const behind = registry.machines.map(async ({ name, address }) => {
-    const status = await statusOf(machine, address);
-    if (status === null) return name === machine.name ? 'tenure-machine does not answer' : null;
-    if (status.applied === membership) return null;
-    return [`${name} has not updated its files yet`, ...status.problems].join('; ');
+    const status = await askStatus(machine, address);
+    if (!status.known) return name === machine.name ? 'tenure-machine does not answer' : null;
+    if (status.value.applied === membership) return null;
+    return [`${name} has not updated its files yet`, ...status.value.problems].join('; ');
   });
   return (await Promise.all(behind)).find((reason) => reason !== null) ?? null;
 };
+
+const problemsIn = (status: Known<Status>): readonly string[] =>
+  status.known ? status.value.problems : [];
 
 function whyNotPrimary(proxy: string, sql: Sql): Promise<string | null> {
   const problem = `${proxy} does not lead to the primary`;
@@ -151,9 +156,10 @@ function whyNotPrimary(proxy: string, sql: Sql): Promise<string | null> {
 
 export const proxyReachesPrimary: Condition = async ({ machine }, { view }) => {
   // A new machine's proxies admit no client until tenure-machine has applied the list.
-  const status = await statusOf(machine, machine.address);
-  if (status?.configRevision === 0) return 'tenure-machine has not applied /config yet';
-  const problem = status?.problems.find((one) => one.includes(RESTRICT_CLIENTS));
+  const status = await askStatus(machine, machine.address);
+  if (status.known && status.value.configRevision === 0)
+    return 'tenure-machine has not applied /config yet';
+  const problem = problemsIn(status).find((one) => one.includes(RESTRICT_CLIENTS));
   if (problem !== undefined) return problem;
   if (mayHavePrimary(view) === false) return null;
   const sql = await remoteSql(machine, localAddress(machine.address), machine.ports.primary);
@@ -164,7 +170,7 @@ export const poolerReachesPrimary: Condition = async ({ machine }, { view }) => 
   if (!machine.cluster.pgbouncer || mayHavePrimary(view) === false) return null;
   const sql = await remoteSql(machine, machine.address, machine.ports.pgbouncer);
   const why = await whyNotPrimary('PgBouncer', sql);
-  return why && [why, ...((await statusOf(machine, machine.address))?.problems ?? [])].join('; ');
+  return why && [why, ...problemsIn(await askStatus(machine, machine.address))].join('; ');
 };
 
 export function etcdSummary({ members, voters, registry }: Snapshot): string {

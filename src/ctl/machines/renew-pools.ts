@@ -12,7 +12,7 @@ import {
   show,
 } from '../../machines/pgbouncer/connection.ts';
 import { reconnect } from '../../machines/pgbouncer/reconnect.ts';
-import { statusOf } from '../../machines/protocol.ts';
+import { askStatus } from '../../machines/protocol.ts';
 import type { Machine } from '../../machines/settings.ts';
 import type { Row } from '../../postgres/sql/session.ts';
 import type { Terminal } from '../../procedures/terminal.ts';
@@ -75,9 +75,9 @@ function awaitStalePasswords(
   const began = clock.now();
   const read = async (): Promise<Known<PoolName[]>> => {
     const sinceBegin = clock.now() - began;
-    const status = await statusOf(machine, host);
-    if (status === null) return { known: false, why: 'its tenure-machine does not answer' };
-    const { stalePasswords, stalePasswordsAgeMs: age = 0 } = status;
+    const status = await askStatus(machine, host);
+    if (!status.known) return { known: false, why: 'its tenure-machine does not answer' };
+    const { stalePasswords, stalePasswordsAgeMs: age = 0 } = status.value;
     if (stalePasswords === undefined || age > sinceBegin)
       return { known: false, why: "its tenure-machine has not read the roles' passwords" };
     return { known: true, value: stalePasswords.filter(({ database }) => isChosen(database)) };

@@ -1,8 +1,7 @@
 /** Finds the members and witnesses, and gets each one's folder from its daemon, or else from its tenure-machine. */
 import { messageOf } from '../../base/errors.ts';
 import { hostOf, httpsUrl } from '../../machines/layout.ts';
-import { requestPeer } from '../../machines/protocol.ts';
-import { UNKNOWN_REQUEST } from '../../machines/services-client.ts';
+import { askMachine, REPORT, STATUS } from '../../machines/protocol.ts';
 import type { Machine } from '../../machines/settings.ts';
 import { fieldsOf, lacksRoute, type MemberAddress, refusalOf } from '../../peers/member-status.ts';
 import { REPORT_PART_MS } from '../../postgres/exec/report-part.ts';
@@ -13,7 +12,7 @@ import type { Mask } from './mask.ts';
 /** Longer than for other commands, because a report is often about an overloaded machine. */
 const ANSWER_MS = 15_000;
 const PART_MS = REPORT_PART_MS + ANSWER_MS;
-const OLDER = 'it runs Patroni or an older Tenure';
+const PATRONI = 'it runs Patroni';
 /** Each member's own view, which Tenure also serves without etcd. */
 const VIEWS = ['cluster', 'config', 'history', 'api/db/node'];
 
@@ -116,7 +115,7 @@ async function addViews(
       into.add(`api/${path.replace('api/db/', '')}.json`, async () => {
         const answer = await get(path);
         // The body of /api/db/node is that of a health check with one more field.
-        if (lacksRoute(answer) && !('monitor' in fieldsOf(answer.text))) throw new Error(OLDER);
+        if (lacksRoute(answer) && !('monitor' in fieldsOf(answer.text))) throw new Error(PATRONI);
         if (answer.status !== 200) throw new Error(refusalOf('it', answer));
         return JSON.parse(answer.text);
       }),
@@ -128,15 +127,15 @@ async function fromDaemon({ session, queryText }: Means, target: Target): Promis
   const answer = await session?.members.send(target, 'POST', 'api/db/report', PART_MS, {
     queryText,
   });
-  if (answer === undefined || lacksRoute(answer)) throw new Error(OLDER);
+  if (answer === undefined || lacksRoute(answer)) throw new Error(PATRONI);
   if (answer.status !== 200) throw new Error(refusalOf('it', answer));
   return fieldsOf(answer.text);
 }
 
 async function fromMachine(machine: Machine, address: string): Promise<unknown> {
   // A machine that is off must not cost the time of a collection.
-  await requestPeer(machine, address, '/status', {}, ANSWER_MS);
-  return await requestPeer(machine, address, '/report', {}, PART_MS).catch((error: unknown) => {
-    throw UNKNOWN_REQUEST.test(messageOf(error)) ? new Error('it is of an older release') : error;
-  });
+  const status = await askMachine(machine, address, { ...STATUS, timeoutMs: ANSWER_MS }, {});
+  const answer = status.known ? await askMachine(machine, address, REPORT, {}) : status;
+  if (!answer.known) throw new Error(answer.why);
+  return answer.value;
 }

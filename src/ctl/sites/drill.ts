@@ -1,22 +1,17 @@
 /** `promote-cluster --drill`: opens the standby site for writes, beside the primary site. `rejoin-site` ends that. */
+
 import { releaseRefusals } from '../../core/model/release.ts';
-import * as z from 'zod';
-import { messageOf } from '../../base/errors.ts';
 import type { Snapshot } from '../../machines/cluster.ts';
-import { requestPeer } from '../../machines/protocol.ts';
-import { UNKNOWN_REQUEST } from '../../machines/services-client.ts';
+import { askMachine } from '../../machines/protocol.ts';
 import type { Machine } from '../../machines/settings.ts';
-import { heardFrom } from '../../machines/sites/report.ts';
+import { DRILL } from '../../machines/sites/local-data.ts';
 import { roleAt } from '../../machines/sites/role-store.ts';
 import { COMMANDS } from '../../machines/sites/roles.ts';
 import { CtlError } from '../../procedures/errors.ts';
 import { refuseProblems } from '../../procedures/step-list.ts';
-import { UPDATE_SERVICES } from '../../protocol/machine-services.ts';
 import { exchange, type Sites, takeTransition } from './access.ts';
 import { changeRole } from './cluster-role.ts';
 import { blockingLines } from './promote.ts';
-
-const ANSWER_MS = 10_000;
 
 /**
  * Checks every machine, because any member may become the primary during the drill. A member of a refused release
@@ -25,16 +20,11 @@ const ANSWER_MS = 10_000;
 async function machineObstacles(machine: Machine, { registry, view }: Snapshot): Promise<string[]> {
   const answers = registry.machines.map(async ({ name, address, witness }): Promise<string[]> => {
     if (witness) return [];
-    const outdated = `${name} runs a release without drills; install this one there, and run ${UPDATE_SERVICES}`;
     const member = view.members.find((one) => one.name === name);
     if (member === undefined) return [`${name} is off; start it, or run tenurectl member remove`];
     if (member.tenure === null) return [`${name} runs Patroni, which knows no drills`];
-    return await requestPeer(machine, address, '/site/drill', {}, ANSWER_MS)
-      .then((answer) => z.array(z.string()).parse(answer))
-      .catch((error: unknown) => {
-        const why = messageOf(error);
-        return [UNKNOWN_REQUEST.test(why) ? outdated : `${name} cannot be checked: ${why}`];
-      });
+    const answer = await askMachine(machine, address, DRILL, {});
+    return answer.known ? answer.value : [`${name} cannot be checked: ${answer.why}`];
   });
   // Every machine reports the settings of the roles and databases.
   return [...releaseRefusals(view.members), ...new Set((await Promise.all(answers)).flat())];

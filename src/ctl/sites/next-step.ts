@@ -1,9 +1,9 @@
 /** Decides the next step of a site switchover from the state of both clusters alone. Pure. */
-import { releaseRefusals } from '../../core/model/release.ts';
+
 import { isPaused } from '../../core/model/cluster.ts';
 import { clusterTimeline, type Position } from '../../core/model/history.ts';
 import { formatLsn } from '../../core/model/lsn.ts';
-import { olderMembers } from '../../core/standby-cluster/section.ts';
+import { releaseRefusals } from '../../core/model/release.ts';
 import {
   isReplicating,
   isStandby,

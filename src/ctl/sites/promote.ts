@@ -8,7 +8,6 @@ import { megabytes } from '../../health/facts.ts';
 import { compareSites } from '../../machines/sites/inspect.ts';
 import { STOPPED_SECTION } from '../../machines/sites/link-keys.ts';
 import { findOtherPrimary } from '../../machines/sites/other-primary.ts';
-import { heardFrom } from '../../machines/sites/report.ts';
 import { roleAt } from '../../machines/sites/role-store.ts';
 import { COMMANDS } from '../../machines/sites/roles.ts';
 import type { Exchange } from '../../machines/sites/watch.ts';

@@ -1,30 +1,10 @@
-/**
- * Asks each member of a site for WAL that only it has. A former primary whose daemon is off may have more than the
- * leader.
- */
-import { messageOf } from '../../base/errors.ts';
-import { requestPeer } from '../../machines/protocol.ts';
-import { reportSchema } from '../../machines/recovery/report.ts';
+import { askMachine } from '../../machines/protocol.ts';
+import { RECOVERY_REPORT } from '../../machines/recovery/report.ts';
 import type { Registry } from '../../machines/registry.ts';
 import type { Machine } from '../../machines/settings.ts';
-import { type Commits, commitsSchema } from '../../machines/sites/local-data.ts';
+import { COMMITS } from '../../machines/sites/local-data.ts';
 import type { Server } from '../../machines/sites/report.ts';
-import type { Stretch } from '../../postgres/wal/fork.ts';
 import { furtherWal, type MemberWal } from './rejoin-plan.ts';
-
-const COMMITS_MS = 30 * 60_000;
-const REPORT_MS = 30_000;
-
-/** Counts the commits in these stretches of a machine's WAL. Null: they could not be read. */
-export function askCommits(
-  machine: Machine,
-  address: string,
-  stretches: readonly Stretch[],
-): Promise<Commits | null> {
-  return requestPeer(machine, address, '/site/commits', stretches, COMMITS_MS)
-    .then((answer) => commitsSchema.parse(answer))
-    .catch(() => null);
-}
 
 /**
  * Finds the members other than the leader that have, or may have, WAL of their own. tenure-machine reads that from the
@@ -40,13 +20,14 @@ export async function askMembers(
 ): Promise<MemberWal[]> {
   const others = machines.filter(({ name, witness }) => !witness && name !== leader?.name);
   const answers = others.map(async ({ name, address }): Promise<MemberWal[]> => {
-    const data = await requestPeer(machine, address, '/recovery/report', [], REPORT_MS)
-      .then((answer) => reportSchema.parse(answer).data)
-      .catch(messageOf);
+    const report = await askMachine(machine, address, RECOVERY_REPORT, []);
+    const data = report.known ? report.value.data : report.why;
     if (typeof data === 'string') return [{ name, kind: 'unknown', why: data }];
     const wal = furtherWal(data, leader, primary);
     if (wal === null) return [];
-    return [{ name, kind: 'further', wal, commits: await askCommits(machine, address, [wal]) }];
+    return [
+      { name, kind: 'further', wal, commits: await askMachine(machine, address, COMMITS, [wal]) },
+    ];
   });
   return (await Promise.all(answers)).flat();
 }

@@ -1,8 +1,8 @@
 /** What `tenurectl rejoin-site` will do, and what that costs. Pure. */
 
 import { sudo } from '../../base/system-commands.ts';
+import type { Known } from '../../core/model/known.ts';
 import { formatLsn } from '../../core/model/lsn.ts';
-import type { Member } from '../../core/model/model.ts';
 import type { Data } from '../../machines/recovery/report.ts';
 import { type Relation, stretchOn } from '../../machines/sites/link.ts';
 import type { Commits } from '../../machines/sites/local-data.ts';
@@ -33,7 +33,7 @@ export function primaryToFollow({ status, own, other }: Exchange): Server {
 /** A member that could not be asked, or one with WAL that neither its leader nor the primary site has. */
 export type MemberWal = { readonly name: string } & (
   | { readonly kind: 'unknown'; readonly why: string }
-  | { readonly kind: 'further'; readonly wal: Stretch; readonly commits: Commits | null }
+  | { readonly kind: 'further'; readonly wal: Stretch; readonly commits: Known<Commits> }
 );
 
 /**
@@ -59,8 +59,8 @@ export interface Situation {
   readonly other: string;
   /** Null: this site's leader does not run. */
   readonly relation: Relation | null;
-  /** The commits in the leader's diverged WAL. Null: they could not be read. */
-  readonly commits: Commits | null;
+  /** The commits in the leader's diverged WAL. Null: it has none, or they were not counted. */
+  readonly commits: Known<Commits> | null;
   readonly members: readonly MemberWal[];
   readonly clones: boolean;
   readonly deleteFirst?: boolean | undefined;
@@ -107,7 +107,8 @@ const countText = ({ count, complete, times }: Commits, wal: Stretch): string =>
 
 const FETCH = `  ${sudo('tenurectl backup restore-discarded')}`;
 
-const hasNoCommit = (commits: Commits | null): boolean => commits?.count === 0 && commits.complete;
+const hasNoCommit = (commits: Known<Commits> | null): boolean =>
+  commits?.known === true && commits.value.count === 0 && commits.value.complete;
 
 function commitLines({ relation, commits, dump }: Situation): string[] {
   const [first] = relation?.kind === 'diverged' ? relation.own : [];
@@ -119,11 +120,12 @@ function commitLines({ relation, commits, dump }: Situation): string[] {
     'Until you go on, this site is readable. This saves all its data:',
     `  ${dump}`,
   ].join('\n');
-  if (!commits?.count) return [`Its commits ${afterText(first)} could not be read.`, save];
+  if (!commits?.known || commits.value.count === 0)
+    return [`Its commits ${afterText(first)} could not be read.`, save];
   return [
-    `Only it has ${countText(commits, first)}.`,
+    `Only it has ${countText(commits.value, first)}.`,
     save,
-    `The rows that they inserted or updated are among these:\n  SELECT * FROM table WHERE xmin::text::bigint >= ${commits.ids[0]}`,
+    `The rows that they inserted or updated are among these:\n  SELECT * FROM table WHERE xmin::text::bigint >= ${commits.value.ids[0]}`,
   ];
 }
 
@@ -137,8 +139,8 @@ function memberLines(member: MemberWal): string[] {
   if (hasNoCommit(commits))
     return [`Only ${name} has WAL ${afterText(wal)}, which holds no commit.`];
   return [
-    commits?.count
-      ? `Only ${name} has ${countText(commits, wal)}.`
+    commits.known && commits.value.count > 0
+      ? `Only ${name} has ${countText(commits.value, wal)}.`
       : `Only ${name} has WAL ${afterText(wal)}, whose commits could not be read.`,
     `They will be discarded. ${name} keeps their WAL for 14 days, and with a backup this fetches the rows there afterwards:\n${FETCH}`,
   ];

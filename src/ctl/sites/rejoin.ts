@@ -1,16 +1,18 @@
 /** `tenurectl rejoin-site`: makes this site stream from the primary site, by a rewind or a clone if need be. */
-import { releaseRefusals } from '../../core/model/release.ts';
+
 import { randomUUID } from 'node:crypto';
 import { asUser } from '../../base/system-commands.ts';
 import type { Tree } from '../../config/merge.ts';
 import { isPaused } from '../../core/model/cluster.ts';
+import { releaseRefusals } from '../../core/model/release.ts';
 import { shell } from '../../health/remedies.ts';
 import { type Cluster, keysOfMachine, type Snapshot } from '../../machines/cluster.ts';
-import { requestPeer } from '../../machines/protocol.ts';
-import { siteAdmissionSchema } from '../../machines/sites/admission.ts';
+import { askMachine } from '../../machines/protocol.ts';
+import { SITE_JOIN } from '../../machines/sites/admission.ts';
 import { relationOf } from '../../machines/sites/link.ts';
 import { followingSection } from '../../machines/sites/link-keys.ts';
-import { describeSite, heardFrom, type Server } from '../../machines/sites/report.ts';
+import { COMMITS, HAS_VERSION } from '../../machines/sites/local-data.ts';
+import { describeSite, type Server } from '../../machines/sites/report.ts';
 import { changeSite, roleAt } from '../../machines/sites/role-store.ts';
 import { type Role, rejoin } from '../../machines/sites/roles.ts';
 import { type State, stateOf } from '../../peers/member-status.ts';
@@ -23,17 +25,14 @@ import { type Awaited, refuseProblems, waitFor } from '../../procedures/step-lis
 import { askContact, findContact, tokenFrom } from '../machines/setup/contact.ts';
 import { exchange, type Sites, takeTransition } from './access.ts';
 import { stopSite } from './promote.ts';
-import { askCommits, askMembers } from './rejoin-members.ts';
+import { askMembers } from './rejoin-members.ts';
 import {
   absenceRefusals,
   changeSincePlan,
   type MemberWal,
-  outdatedRefusals,
   planLines,
   primaryToFollow,
 } from './rejoin-plan.ts';
-
-const ANSWER_MS = 10_000;
 
 export interface RejoinOptions extends ProcedureOptions {
   readonly clone?: boolean;
@@ -75,11 +74,12 @@ export async function rejoinSite(given: Sites, options: RejoinOptions): Promise<
   const members =
     onlyWaits || drill ? [] : await askMembers(machine, snapshot.registry, own.server, primary);
   // A daemon of a refused release might delete its data before this site has a new copy.
-  const outdated = async (): Promise<string[]> => releaseRefusals((await cluster.read()).view.members);
+  const outdated = async (): Promise<string[]> =>
+    releaseRefusals((await cluster.read()).view.members);
   if (!onlyWaits) {
     const commits =
       relation?.kind === 'diverged' && !drill
-        ? await askCommits(machine, own.speaker, relation.own)
+        ? await askMachine(machine, own.speaker, COMMITS, relation.own)
         : null;
     const { deleteFirst } = options;
     const dump = dumpCommand(machine);
@@ -218,7 +218,7 @@ async function renewLink(cluster: Cluster, target: string, token: string): Promi
     );
   const contact = await findContact(target, token);
   const body = { site: await describeSite(cluster.machine, registry), returns: true };
-  const { report } = await askContact(contact, '/site/join', body, siteAdmissionSchema);
+  const { report } = await askContact(contact, SITE_JOIN, body);
   await changeSite(cluster, (site) => ({ ...site, other: report.description, term: 0 }));
 }
 
@@ -234,9 +234,10 @@ async function missingVersions(
   const checks = registry.machines
     .filter(({ witness }) => !witness)
     .map(async ({ name, address }) => {
-      const asked = requestPeer(machine, address, '/site/version', { version, binDir }, ANSWER_MS);
-      const isMissing = (await asked.catch(() => null)) === false;
-      return isMissing ? `${name} lacks PostgreSQL ${version}: ${serverAdvice(version)}` : [];
+      const has = await askMachine(machine, address, HAS_VERSION, { version, binDir });
+      return has.known && !has.value
+        ? `${name} lacks PostgreSQL ${version}: ${serverAdvice(version)}`
+        : [];
     });
   return (await Promise.all(checks)).flat();
 }

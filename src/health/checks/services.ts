@@ -11,7 +11,6 @@ import {
   type MachineReport,
   SERVICE_TITLES,
   SERVICE_UNITS,
-  UPDATE_SERVICES,
 } from '../../protocol/machine-services.ts';
 import { type Facts, type Finding, need, type Results, statusOf, step } from '../facts.ts';
 import { type FindingKinds, RESTART_PENDING } from '../finding-kind.ts';
@@ -44,16 +43,14 @@ export function* checkServices(facts: Facts): Results {
   );
   for (const machine of machines ?? []) yield* checkStopped(facts, machine);
   yield* checkPaths(facts, machines ?? []);
-  for (const { name, services, error, older, health } of machines ?? []) {
+  for (const { name, services, error, health } of machines ?? []) {
     if (health?.disabledUnits?.length) yield disabled(name, health.disabledUnits);
     if (health?.haproxyRules) yield earlierRules(facts, name, health.haproxyRules);
     else if (health?.haproxyWithoutLua) yield plainRules(facts, name);
     const pending = services.flatMap(({ service, outdated }) =>
       outdated === null ? [] : `${SERVICE_TITLES[service]} (${outdated})`,
     );
-    if (older) pending.push('all services (tenure-machine is of an older release)');
-    else if (error !== undefined) yield { member: name, reason: error };
-    const update = step(`Install this release on ${name}, and run there`, UPDATE_SERVICES);
+    if (error !== undefined) yield { member: name, reason: error };
     if (pending.length > 0)
       yield {
         id: 'services.outdated',
@@ -61,7 +58,7 @@ export function* checkServices(facts: Facts): Results {
         member: name,
         problem: `A restart is pending for ${pending.join(', ')}.`,
         impact: 'Updates, including security fixes, are not in effect in these processes.',
-        remedy: older ? [update, restart] : [restart],
+        remedy: [restart],
       };
   }
 }
@@ -113,10 +110,7 @@ function plainRules(facts: Facts, name: string): Finding {
   };
 }
 
-function* checkStopped(
-  facts: Facts,
-  { name, address, health, error, older }: MachineReport,
-): Results {
+function* checkStopped(facts: Facts, { name, address, health, error }: MachineReport): Results {
   const stopped = (
     service: keyof typeof SERVICE_UNITS,
     state: string,
@@ -141,12 +135,7 @@ function* checkStopped(
       ? stopped(service, 'is suspended by a signal', 'kill -s CONT')
       : stopped(service, 'is not running', 'start');
   // A service that rejects or presents a certificate is running.
-  if (
-    error !== undefined &&
-    !older &&
-    !error.includes('certificate') &&
-    !seemsOff(facts, name, address)
-  )
+  if (error !== undefined && !error.includes('certificate') && !seemsOff(facts, name, address))
     yield stopped('machine', 'does not answer', 'restart');
 }
 

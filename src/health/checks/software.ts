@@ -1,6 +1,7 @@
 /** Whether every member runs a release of Tenure that works with this one, and has the extensions, libraries, locales, programs and files that `join` demands. */
-import { UPDATE_PATHS } from '../../core/model/release.ts';
+
 import { sudo } from '../../base/system-commands.ts';
+import { UPDATE_PATHS } from '../../core/model/release.ts';
 import type { Missing } from '../../protocol/inventory.ts';
 import {
   diagnosed,

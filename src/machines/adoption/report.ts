@@ -1,7 +1,9 @@
 /** What a machine tells `tenurectl adopt`: which daemon it runs, and what that daemon answers to a load balancer. */
+
 import * as z from 'zod';
 import { decodeJson } from '../../base/json-file.ts';
 import type { Config } from '../../config/config.ts';
+import { machineRequest, noBody } from '../protocol.ts';
 import { daemonConfig } from '../recovery/local-server.ts';
 import { Refusal } from '../registry.ts';
 import type { Machine } from '../settings.ts';
@@ -17,7 +19,7 @@ const healthSchema = z.object({
   paused: z.boolean(),
 });
 
-export const reportSchema = z.object({
+const reportSchema = z.object({
   daemon: z.enum(['former', 'new']),
   /** Null: that daemon does not answer. */
   health: healthSchema.nullable(),
@@ -83,3 +85,5 @@ export async function obstacleOf(
     ? null
     : `the former configuration or pg_hba.conf has changed since the machine joined; ${again}`;
 }
+
+export const ADOPTION = machineRequest('/adoption', noBody, reportSchema, 15_000);

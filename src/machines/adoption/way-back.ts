@@ -1,4 +1,5 @@
 /** Tries what the former daemon needs on this machine, before a rollback stops the new one. Changes nothing. */
+
 import { constants } from 'node:fs';
 import { isIP } from 'node:net';
 import * as z from 'zod';
@@ -14,6 +15,7 @@ import { parameterOf, sharedPostgresqlKeys } from '../../config/shared-keys.ts';
 import { sqlState } from '../../postgres/sql/session.ts';
 import { replicationSession } from '../../postgres/sql/upstream.ts';
 import { localSql } from '../postgres/sql.ts';
+import { machineRequest, noBody } from '../protocol.ts';
 import { daemonConfig } from '../recovery/local-server.ts';
 import { Refusal } from '../registry.ts';
 import type { Machine } from '../settings.ts';
@@ -106,3 +108,5 @@ async function refusedLogins(former: FormerDaemon, { name, address }: Machine): 
     (why) => why !== '' && !why.includes('pg_hba.conf'),
   );
 }
+
+export const WAY_BACK = machineRequest('/way-back', noBody, wayBackSchema, 15_000);

@@ -5,7 +5,6 @@ import { parseDocument } from 'yaml';
 import * as z from 'zod';
 import { removeIfThere, writeAtomically } from '../../base/files.ts';
 import { readJson } from '../../base/json-file.ts';
-import { accessListOf } from '../../config/access.ts';
 import type { Tree } from '../../config/merge.ts';
 import { pathOf } from '../../config/shared-keys.ts';
 import { adoptedInheritance } from '../adoption/inheritance.ts';

@@ -2,8 +2,6 @@
 import { readFile } from 'node:fs/promises';
 import { isDeepStrictEqual } from 'node:util';
 import * as z from 'zod';
-import { messageOf } from '../../base/errors.ts';
-import { sudo } from '../../base/system-commands.ts';
 import { sharedBackup } from '../../config/cluster-backup.ts';
 import { type Loaded, loadConfig } from '../../config/load.ts';
 import type { Tree } from '../../config/merge.ts';
@@ -17,14 +15,12 @@ import {
 import { isControlled } from '../../postgres/conf/commandline.ts';
 import type { Snapshot } from '../cluster.ts';
 import { DEFAULT_PORTS, type Layout } from '../layout.ts';
-import { requestPeer } from '../protocol.ts';
-import { Refusal } from '../registry.ts';
+import { askMachine, machineRequest, noBody } from '../protocol.ts';
 import { readLocalSecrets } from '../secrets/files.ts';
 import { type Secrets, versionOf } from '../secrets/secrets.ts';
 import { type Machine, readMachine } from '../settings.ts';
 import { memorySettings } from './config.ts';
 
-const ANSWER_MS = 5000;
 export const HBA = 'postgresql.pg_hba';
 export const REPOSITORY = 'tenure.backup.repository';
 /** Begins the key that stands for the content of a pgBackRest option's file. */
@@ -59,6 +55,8 @@ const ownSettingsSchema = z.object({
   pgbouncer: z.boolean(),
   secretsVersion: z.string(),
 });
+
+export const OWN_SETTINGS = machineRequest('/own-settings', noBody, ownSettingsSchema, 5000);
 
 export type OwnSettings = z.infer<typeof ownSettingsSchema>;
 export type MachineSettings = OwnSettings & { readonly name: string };
@@ -140,16 +138,11 @@ export async function gatherSettings(
     .filter(({ witness }) => !witness)
     .toSorted((a, b) => leads(b.name) - leads(a.name))
     .map(async ({ name, address }) => {
-      try {
-        const answer = await requestPeer(machine, address, '/own-settings', {}, ANSWER_MS);
-        return { name, ...ownSettingsSchema.parse(answer) };
-      } catch (error) {
-        if (!(error instanceof Refusal))
-          return `${name} does not answer (${messageOf(error)}); start it and its tenure-machine, or run tenurectl member remove ${name}`;
-        return error.message.includes('no such request')
-          ? `${name} runs an older tenure-machine; install this release there, and run ${sudo('tenurectl update-services')}`
-          : `${name}: ${error.message}`;
-      }
+      const answer = await askMachine(machine, address, OWN_SETTINGS, {});
+      if (answer.known) return { name, ...answer.value };
+      return answer.isRefusal
+        ? `${name}: ${answer.why}`
+        : `${name} does not answer (${answer.why}); start it and its tenure-machine, or run tenurectl member remove ${name}`;
     });
   const answers = await Promise.all(asked);
   return {

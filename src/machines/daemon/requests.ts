@@ -1,14 +1,16 @@
 import * as z from 'zod';
 import { messageOf } from '../../base/errors.ts';
 import type { Cluster } from '../cluster.ts';
+import { machineRequest, noBody } from '../protocol.ts';
 import { Refusal } from '../registry.ts';
 import { reload } from '../system/processes.ts';
 import { editOwnFile } from './edit-file.ts';
 import { editedKeys, type FileEdit } from './migration-plan.ts';
 import { type OwnSettings, readOwnSettings } from './own-settings.ts';
 
-const keys = z.array(z.string());
-export const fileEditSchema = z.object({ shared: keys, defaults: keys, dropped: keys });
+const keys = z.array(z.string()).readonly();
+const fileEditSchema = z.object({ shared: keys, defaults: keys, dropped: keys });
+export const EDIT_SETTINGS = machineRequest('/edit-settings', fileEditSchema, noBody, 30_000);
 
 function refuse(error: unknown): never {
   throw new Refusal(messageOf(error).replace(/\n\s*/g, ' '));

@@ -1,7 +1,7 @@
 /** Collects the facts of `tenurectl doctor` about an etcd that `init` set up. */
 import type { OwnEtcdFacts } from '../../health/facts.ts';
 import { Cluster } from '../cluster.ts';
-import { statusOf } from '../protocol.ts';
+import { askStatus } from '../protocol.ts';
 import { knownVoters, type Machine } from '../settings.ts';
 import { differing } from './comparison.ts';
 import { describeFault } from './data-directory.ts';
@@ -30,19 +30,22 @@ async function inspect(cluster: Cluster): Promise<OwnEtcdFacts> {
   const machines = addresses.map(async (address, index) => {
     const [{ compared, differing }, service, etcd] = await Promise.all([
       comparing,
-      statusOf(machine, address),
+      askStatus(machine, address),
       statuses[index],
     ]);
+    const told = service.known
+      ? service.value
+      : { etcdFault: null, problems: ['it does not answer'] };
     const local = address === machine.address;
     return {
       name: [machine, ...entries].find((one) => one.address === address)?.name ?? address,
       voter: (snapshot?.voters ?? knownVoters(machine)).includes(address),
       learner: snapshot?.members.some((one) => one.address === address && one.learner) ?? false,
       compared: compared.includes(address),
-      fault: local ? await describeFault(machine.layout) : (service?.etcdFault ?? null),
+      fault: local ? await describeFault(machine.layout) : (told.etcdFault ?? null),
       differs: differing.includes(address),
       unsafeVersion: etcd && revokesLiveLeases(etcd.version) ? etcd.version : null,
-      problems: service?.problems ?? ['it does not answer'],
+      problems: told.problems,
     };
   });
   return { quorum: snapshot !== null, machines: await Promise.all(machines) };

@@ -5,21 +5,17 @@ import type { AgreedClock } from '../../base/agreed-clock.ts';
 import { clock } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import type { Facts, OwnEtcdFacts, PasswordFacts } from '../../health/facts.ts';
-import { type ServiceReport, serviceReportSchema } from '../../protocol/machine-services.ts';
+import type { ServiceReport } from '../../protocol/machine-services.ts';
 import { revokesLiveLeases } from '../etcd/versions.ts';
 import type { Layout } from '../layout.ts';
 import { inspectPasswords } from '../postgres/role-passwords.ts';
-import { post, readTls } from '../protocol.ts';
-import { failedReport } from '../services-client.ts';
+import { readTls, send } from '../protocol.ts';
+import { failedReport, SERVICES } from '../services-client.ts';
 import { knownVoters, type Machine, readMachine } from '../settings.ts';
 import { stampOf } from '../system/file-stamp.ts';
-import { type Overview, overviewSchema } from './overview.ts';
+import type { Overview } from './overview.ts';
 
 const ANSWER_MS = 4000;
-/** An older tenure-machine logs each request that it refuses. */
-const OLDER_MS = 60_000;
-
-const answerSchema = serviceReportSchema.extend({ overview: overviewSchema().optional() });
 
 type Answer = ServiceReport & { readonly overview?: Overview | undefined };
 type Found = Pick<Facts, 'services' | 'ownEtcd' | 'rotation' | 'otherSite'>;
@@ -116,16 +112,10 @@ export class MachineFacts {
   }
 
   async #ask({ ports }: Machine, agent: Agent, host: string): Promise<void> {
-    const last = this.#answers.get(host);
-    if (last?.answer.older && clock.now() - last.at < OLDER_MS) return;
     const askedAt = clock.now();
-    const answer: Answer = await post(
-      { host, port: ports.machine, path: '/services', agent },
-      { cached: true },
-      ANSWER_MS,
-    )
-      .then((body) => answerSchema.parse(body))
-      .catch(failedReport);
+    const request = { ...SERVICES, timeoutMs: ANSWER_MS };
+    const sent = await send({ host, port: ports.machine, agent }, request, { cached: true });
+    const answer: Answer = sent.known ? sent.value : failedReport(sent.why);
     this.#answers.set(host, { at: clock.now(), answer });
     if (answer.overview === undefined) return;
     const { witnessClock } = answer.overview;

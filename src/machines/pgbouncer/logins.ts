@@ -12,7 +12,7 @@ import type { Row } from '../../postgres/sql/session.ts';
 import { LOOKUP_DATABASE } from '../../protocol/poolers.ts';
 import type { Cluster } from '../cluster.ts';
 import { ensureRole, isStandby, localSql } from '../postgres/sql.ts';
-import { statusOf } from '../protocol.ts';
+import { askStatus } from '../protocol.ts';
 import type { Machine } from '../settings.ts';
 import { OnChange } from '../system/on-change.ts';
 import { processesOf } from '../system/processes.ts';
@@ -136,9 +136,10 @@ export class PgBouncerLogins {
     if (!databases.includes('template1')) return;
     const needed = [LOOKUP_DATABASE];
     for (const { address, witness } of (await cluster().read()).registry.machines) {
-      const used = witness ? [] : (await statusOf(this.#machine, address))?.lookupDatabases;
-      if (used === undefined) return;
-      needed.push(...used);
+      if (witness) continue;
+      const status = await askStatus(this.#machine, address);
+      if (!status.known || status.value.lookupDatabases === undefined) return;
+      needed.push(...status.value.lookupDatabases);
     }
     for (const database of databases.filter((one) => !needed.includes(one)))
       await dropLookup(sql, database);

@@ -26,8 +26,7 @@ export async function readDatabaseFacts(
 ): Promise<Pick<Offer, 'postgresVersion' | 'databaseBytes'>> {
   const { layout, address, ports, name } = machine;
   const { upgrade } = view;
-  const ask = (sql: Sql) =>
-    within(clock, QUERY_MS, 'PostgreSQL', sql(FACTS));
+  const ask = (sql: Sql) => within(clock, QUERY_MS, 'PostgreSQL', sql(FACTS));
   const askLocal = async () => ask(await localSql(machine));
   const askPrimary = () =>
     remoteSql(machine, localAddress(address), ports.primary).then(ask).catch(askLocal);

@@ -1,10 +1,12 @@
 /** What a machine tells `tenurectl recover` about itself. */
+
 import { readFile } from 'node:fs/promises';
 import * as z from 'zod';
 import { messageOf } from '../../base/errors.ts';
 import { readControlHeader } from '../../postgres/wal/controlfile.ts';
 import { findWalEnd } from '../../postgres/wal/wal-end.ts';
 import { diskProblem } from '../etcd/disk.ts';
+import { machineRequest, noBody } from '../protocol.ts';
 import { applicantSchema } from '../registry.ts';
 import { addressSchema, type Machine } from '../settings.ts';
 import { hasAddress } from '../system/own-address.ts';
@@ -29,8 +31,8 @@ export const reportSchema = z.object({
   recoveredAt: z.number(),
   hold: holdSchema.nullable(),
   keys: keptKeysSchema.nullable(),
-  /** Why its etcd member's data cannot be seen. Release 0.5.0 omits it. */
-  diskProblem: z.string().nullish(),
+  /** Why its etcd member's data cannot be seen. */
+  diskProblem: z.string().nullable(),
   isPrimary: z.boolean(),
   /** Where the machine's WAL ends or, as text, why it has no usable data. */
   data: z.union([dataSchema, z.string()]),
@@ -69,3 +71,18 @@ export async function ownReport(machine: Machine, moves: Moves): Promise<Survivo
     data: witness ? 'it is a witness' : await readData(machine).catch(messageOf),
   };
 }
+
+const ANSWER_MS = 30_000;
+export const RECOVERY_REPORT = machineRequest(
+  '/recovery/report',
+  movesSchema,
+  reportSchema,
+  ANSWER_MS,
+);
+export const HOLD = machineRequest('/recovery/hold', holdSchema, reportSchema, ANSWER_MS);
+export const RELEASE_HOLD = machineRequest(
+  '/recovery/release',
+  z.object({ time: z.number() }),
+  noBody,
+  ANSWER_MS,
+);

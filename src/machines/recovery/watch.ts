@@ -24,7 +24,7 @@ import { KeyCopy } from './kept-keys.ts';
 import { type Exclusion, exclusionAmong, findExclusion, stopForGood } from './left-out.ts';
 import { contentOf, localNotices, noticesIn, type noticesSchema } from './notice.ts';
 import { exchangeNotices, portState, readEtcdAt } from './notice-exchange.ts';
-import { type Moves, ownReport, runsPrimary } from './report.ts';
+import { type Moves, ownReport, runsPrimary, type SurvivorReport } from './report.ts';
 import { switchEtcd } from './switch.ts';
 
 const HELD_MS = 100;
@@ -57,7 +57,7 @@ export class RecoveryWatch {
     return this.#requests > 0 || this.#stopping !== null;
   }
 
-  exchangeNotices({ recoveries }: z.infer<typeof noticesSchema>): Promise<object> {
+  exchangeNotices({ recoveries }: z.infer<typeof noticesSchema>): Promise<z.infer<typeof noticesSchema>> {
     return this.#answer(async (layout) => {
       if (recoveries.length > 0)
         void this.#stop(await exclusionAmong(await readMachine(layout), recoveries));
@@ -65,11 +65,11 @@ export class RecoveryWatch {
     });
   }
 
-  report(moves: Moves): Promise<object> {
+  report(moves: Moves): Promise<SurvivorReport> {
     return this.#answer(async (layout) => await ownReport(await readMachine(layout), moves));
   }
 
-  hold(hold: Hold): Promise<object> {
+  hold(hold: Hold): Promise<SurvivorReport> {
     return this.#answer(async (layout) => {
       const machine = await readMachine(layout);
       if (await runsPrimary(machine)) throw new Refusal(`${machine.name} runs as the primary`);

@@ -28,7 +28,7 @@ export interface WriteRoute {
 
 export interface PeerAnswer {
   readonly address: string;
-  /** `unknown`: its machine answers, but not this request, as with an earlier release or a stopped tenure-machine. */
+  /** `unknown`: its machine answers, but not this request, as when its tenure-machine is stopped. */
   readonly report: RouteReport | 'unknown' | 'unreachable';
 }
 

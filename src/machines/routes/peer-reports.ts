@@ -1,24 +1,22 @@
 /** Asks the other machines about their routes, for as long as this machine has doubts about its own. */
 import { Agent } from 'node:https';
 import { clock } from '../../base/clock.ts';
-import { messageOf } from '../../base/errors.ts';
 import type { Snapshot } from '../cluster.ts';
-import { post, readTls, requestPeer } from '../protocol.ts';
-import { Refusal } from '../registry.ts';
+import { askMachine, readTls, send } from '../protocol.ts';
 import type { Machine } from '../settings.ts';
 import type { PeerAnswer } from './decide.ts';
 import {
+  ROUTE_QUESTION,
   type RouteAnswer,
   type RouteQuestion,
   type RouteReport,
-  routeAnswerSchema,
 } from './route-report.ts';
 
 /** An answer counts for this long, and a machine that has given none for this long is unreachable. */
-const VALID_MS = 4000;
+const VALID_MS = ROUTE_QUESTION.timeoutMs;
 const EVERY_MS = 900;
 const RELAY_MS = 1000;
-/** An earlier release logs each request that it refuses. */
+/** A machine logs each request that it refuses. */
 const AFTER_REFUSAL_MS = 60_000;
 
 interface Peer {
@@ -65,21 +63,21 @@ export class PeerReports {
 
   /** Never rejects. */
   async #askOne(host: string, peer: Peer, question: RouteQuestion): Promise<void> {
-    const target = { host, port: this.#machine.ports.machine, path: '/routes' };
+    const target = { host, port: this.#machine.ports.machine, agent: this.#agent ?? false };
     peer.isAsking = true;
     peer.askAt = clock.now() + EVERY_MS;
-    try {
-      const body = await post({ ...target, agent: this.#agent ?? false }, question, VALID_MS);
-      const { address, report } = routeAnswerSchema.parse(body);
+    const answer = await send(target, ROUTE_QUESTION, question);
+    peer.isAsking = false;
+    if (answer.known) {
+      const { address, report } = answer.value;
       peer.heardUntil = clock.now() + VALID_MS;
       const author = this.#peers.get(address);
       if (author && report) author.last = { report, at: clock.now() };
-    } catch (error) {
-      if (error instanceof Refusal) peer.askAt = clock.now() + AFTER_REFUSAL_MS;
-      if (error instanceof Refusal || /refused|certificate/i.test(messageOf(error)))
-        peer.heardUntil = peer.askAt + VALID_MS;
+      return;
     }
-    peer.isAsking = false;
+    if (answer.isRefusal) peer.askAt = clock.now() + AFTER_REFUSAL_MS;
+    if (answer.isRefusal || /refused|certificate/i.test(answer.why))
+      peer.heardUntil = peer.askAt + VALID_MS;
   }
 }
 
@@ -93,7 +91,11 @@ export async function relayQuestion(
   const leader = snapshot?.view.leader?.name;
   const address = snapshot?.registry.machines.find(({ name }) => name === leader)?.address;
   if (address === undefined) return own;
-  return await requestPeer(machine, address, '/routes', question, RELAY_MS)
-    .then((body) => routeAnswerSchema.parse(body))
-    .catch(() => own);
+  const answer = await askMachine(
+    machine,
+    address,
+    { ...ROUTE_QUESTION, timeoutMs: RELAY_MS },
+    question,
+  );
+  return answer.known ? answer.value : own;
 }

@@ -1,5 +1,7 @@
 /** The request `/routes`, with which a machine whose paths fail asks how the others fare. */
+
 import * as z from 'zod';
+import { machineRequest } from '../protocol.ts';
 import { MAX_MACHINES } from '../registry.ts';
 import { addressSchema } from '../settings.ts';
 
@@ -26,3 +28,10 @@ export const routeAnswerSchema = z.object({
 export type RouteQuestion = z.infer<typeof routeQuestionSchema>;
 export type RouteReport = z.infer<typeof routeReportSchema>;
 export type RouteAnswer = z.infer<typeof routeAnswerSchema>;
+
+export const ROUTE_QUESTION = machineRequest(
+  '/routes',
+  routeQuestionSchema,
+  routeAnswerSchema,
+  4000,
+);

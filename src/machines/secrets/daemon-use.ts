@@ -26,6 +26,5 @@ export function useByRecord(
   if (running.length === 0) return 'stopped';
   if (!running.some((one) => one === pid)) return 'pending';
   const digest = isObject(loaded) ? loaded['tenure.secrets_dir'] : undefined;
-  if (digest === undefined) return 'ignored';
   return digest === digestOf(folder) ? 'read' : 'pending';
 }

@@ -1,15 +1,20 @@
 /** How a database machine answers a machine that wants to join, or to renew its certificate. */
 
-import { FLAGS_FOR_OLDEST_PEER, releaseRefusal, TENURE_VERSION, THIS_RELEASE } from '../../base/version.ts';
 import { readFile } from 'node:fs/promises';
 import { clock, within } from '../../base/clock.ts';
 import { isReachable } from '../../base/net/accepts.ts';
+import {
+  FLAGS_FOR_OLDEST_PEER,
+  releaseRefusal,
+  TENURE_VERSION,
+  THIS_RELEASE,
+} from '../../base/version.ts';
 import { parseAddress } from '../../config/schema/address.ts';
 import { ADOPTION_OPEN, keeperWarning, upgradeProblem } from '../../core/model/in-progress.ts';
 import { openSwitch, RESTORE_COMMAND } from '../../core/model/restore.ts';
 import { upgradeLine } from '../../core/model/upgrade.ts';
 import type { Cluster, Snapshot } from '../cluster.ts';
-import { readInheritance, refuseOlderRelease } from '../daemon/inheritance.ts';
+import { readInheritance } from '../daemon/inheritance.ts';
 import { oldestVersion } from '../etcd/versions.ts';
 import type { Layout, Ports } from '../layout.ts';
 import { pgbouncerSetting } from '../pgbouncer/setting.ts';

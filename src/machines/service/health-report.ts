@@ -11,11 +11,7 @@ import { currentUserName } from '../../base/users/account.ts';
 import { directorySizes, entriesOf } from '../../postgres/space/directory-sizes.ts';
 import { type DiskSources, DiskWatch } from '../../postgres/space/disk-watch.ts';
 import type { ExposedSecret } from '../../protocol/files.ts';
-import type {
-  MachineHealth,
-  RunningService,
-  ServiceReport,
-} from '../../protocol/machine-services.ts';
+import type { MachineHealth, RunningService } from '../../protocol/machine-services.ts';
 import type { Cluster } from '../cluster.ts';
 import { readEtcdFile } from '../etcd/data-directory.ts';
 import { runsWithoutLua } from '../haproxy/socket.ts';
@@ -71,7 +67,10 @@ export class HealthReport {
   }
 
   /** @param cached the caller accepts recent values */
-  async read(cluster: Cluster, cached: boolean): Promise<ServiceReport> {
+  async read(
+    cluster: Cluster,
+    cached: boolean,
+  ): Promise<{ services: RunningService[]; health: MachineHealth }> {
     const at = clock.now();
     const stopped = this.#stopped();
     if (!this.#measured || (!this.#measuring && (!cached || at - this.#measured.at > HEALTH_MS)))

@@ -1,40 +1,44 @@
 /** The requests that tenure-machine answers. callers.ts says what each kind of caller must prove. */
 
-import * as z from 'zod';
+import { type DeepReadonly } from '../../protocol/parsed.ts';
+import type * as z from 'zod';
 import { runReportPart } from '../../postgres/exec/report-part.ts';
-import { restartRequestSchema } from '../../protocol/machine-services.ts';
-import { adoptionReport } from '../adoption/report.ts';
-import { inspectWayBack } from '../adoption/way-back.ts';
+import { ADOPTION, adoptionReport } from '../adoption/report.ts';
+import { inspectWayBack, WAY_BACK } from '../adoption/way-back.ts';
 import type { Cluster } from '../cluster.ts';
-import { answerEditSettings, answerOwnSettings, fileEditSchema } from '../daemon/requests.ts';
+import { OWN_SETTINGS } from '../daemon/own-settings.ts';
+import { answerEditSettings, answerOwnSettings, EDIT_SETTINGS } from '../daemon/requests.ts';
 import type { Overview } from '../health/overview.ts';
 import { type Layout, machineConfigFile } from '../layout.ts';
 import {
-  applicationSchema,
-  introductionSchema,
-  renewalRequestSchema,
+  INSPECT,
+  INTRODUCE,
+  JOIN,
+  RENEW,
+  REPORT,
+  ROTATION,
+  STATUS,
   type Status,
 } from '../protocol.ts';
-import { holdSchema } from '../recovery/hold.ts';
 import { noticesSchema } from '../recovery/notice.ts';
-import { movesSchema } from '../recovery/report.ts';
+import { HOLD, RECOVERY_REPORT, RELEASE_HOLD } from '../recovery/report.ts';
 import type { RecoveryWatch } from '../recovery/watch.ts';
 import { Refusal } from '../registry.ts';
 import type { RotationFollower } from '../rotation/follower.ts';
+import { ROUTE_QUESTION, type RouteAnswer, type RouteQuestion } from '../routes/route-report.ts';
+import { RESTART, SERVICES } from '../services-client.ts';
+import { admitSite, SITE_JOIN } from '../sites/admission.ts';
 import {
-  type RouteAnswer,
-  type RouteQuestion,
-  routeQuestionSchema,
-} from '../routes/route-report.ts';
-import { admitSite, siteApplicationSchema } from '../sites/admission.ts';
-import {
+  COMMITS,
+  COMPARE,
   commitsIn,
+  DRILL,
   drillObstacles,
+  HAS_VERSION,
   hasVersion,
-  programsSchema,
-  stretchesSchema,
 } from '../sites/local-data.ts';
-import type { SiteWatch } from '../sites/watch.ts';
+import { SITE_REPORT } from '../sites/trust.ts';
+import { SITE_STATUS, type SiteWatch } from '../sites/watch.ts';
 import { admitMachine, inspect, renew } from './admissions.ts';
 import type { Caller } from './callers.ts';
 import type { HealthReport } from './health-report.ts';
@@ -66,17 +70,21 @@ interface Route {
   answer(backend: Backend, body: unknown): Promise<unknown>;
 }
 
-function route<Body>(
+function route<Body, Answer>(
+  request: {
+    readonly path: string;
+    readonly body: z.ZodType<Body>;
+    readonly answer: z.ZodType<Answer>;
+  },
   caller: Caller,
-  schema: z.ZodType<Body>,
-  handle: (backend: Backend, body: Body) => unknown,
-): Route {
+  handle: (backend: Backend, body: Body) => NoInfer<DeepReadonly<Answer> | Promise<DeepReadonly<Answer>>>,
+): [string, Route] {
   const answer: Route['answer'] = async (backend, body) => {
-    const { success, data } = schema.safeParse(body);
+    const { success, data } = request.body.safeParse(body);
     if (!success) throw new Refusal('the request is invalid');
     return (await handle(backend, data)) ?? {};
   };
-  return { caller, answer };
+  return [request.path, { caller, answer }];
 }
 
 /** For the requests that only a database machine can answer. */
@@ -86,62 +94,53 @@ function databaseCluster({ rounds }: Backend): Cluster {
   return cluster;
 }
 
-const noBody = z.unknown();
-const servicesSchema = z.object({ cached: z.boolean().default(false) });
-const releaseSchema = z.object({ time: z.number() });
+/** Its callers cannot verify TLS, so notice-exchange.ts has a client of its own. */
+const RECOVERIES = { path: '/recoveries', body: noticesSchema, answer: noticesSchema };
 
-export const ROUTES: Readonly<Record<string, Route>> = {
+export const ROUTES: ReadonlyMap<string, Route> = new Map([
   // These prove their right in the body: with a join token, a registered key or the CA's signature.
-  '/inspect': route('anyone', applicationSchema, (on, body) => inspect(databaseCluster(on), body)),
-  '/join': route('anyone', applicationSchema, (on, body) =>
-    admitMachine(databaseCluster(on), body, on.log),
-  ),
-  '/site/join': route('anyone', siteApplicationSchema, (on, body) =>
+  route(INSPECT, 'anyone', (on, body) => inspect(databaseCluster(on), body)),
+  route(JOIN, 'anyone', (on, body) => admitMachine(databaseCluster(on), body, on.log)),
+  route(SITE_JOIN, 'anyone', (on, body) =>
     admitSite(databaseCluster(on), body, (snapshot) => on.rounds().sites.report(snapshot)),
   ),
-  '/renew': route('anyone', renewalRequestSchema, (on, body) => renew(databaseCluster(on), body)),
-  '/recoveries': route('anyone', noticesSchema, (on, body) => on.recovery.exchangeNotices(body)),
+  route(RENEW, 'anyone', (on, body) => renew(databaseCluster(on), body)),
+  route(RECOVERIES, 'anyone', (on, body) => on.recovery.exchangeNotices(body)),
 
-  '/status': route('machine', noBody, (on) => on.status()),
-  '/rotation': route('machine', noBody, (on) => on.rounds().rotation.report()),
-  '/site/status': route('machine', noBody, (on) => on.rounds().sites.exchange()),
-  '/introduce': route('machine', introductionSchema, (on, { addresses }) =>
-    on.rounds().introduce(addresses),
-  ),
-  '/routes': route('machine', routeQuestionSchema, (on, body) => on.rounds().routes(body)),
-  '/services': route('machine', servicesSchema, async ({ rounds }, { cached }) => ({
+  route(STATUS, 'machine', (on) => on.status()),
+  route(ROTATION, 'machine', (on) => on.rounds().rotation.report()),
+  route(SITE_STATUS, 'machine', (on) => on.rounds().sites.exchange()),
+  route(INTRODUCE, 'machine', (on, { addresses }) => on.rounds().introduce(addresses)),
+  route(ROUTE_QUESTION, 'machine', (on, body) => on.rounds().routes(body)),
+  route(SERVICES, 'machine', async ({ rounds }, { cached }) => ({
     ...(await rounds().healthReport.read(rounds().cluster, cached)),
     overview: await rounds().overview(),
   })),
-  '/restart': route('machine', restartRequestSchema, async (on, body) => ({
+  route(RESTART, 'machine', async (on, body) => ({
     obstacle: await restartService(on.rounds().cluster, body.service, on.log, body),
   })),
 
-  '/adoption': route('database', noBody, async (on) => ({
+  route(ADOPTION, 'database', async (on) => ({
     ...(await adoptionReport(databaseCluster(on).machine)),
     problems: (await on.rounds().overview()).problems,
   })),
-  '/way-back': route('database', noBody, (on) => inspectWayBack(databaseCluster(on).machine)),
-  '/site/commits': route('database', stretchesSchema, (on, body) => commitsIn(on.layout, body)),
-  '/site/drill': route('database', noBody, (on) => drillObstacles(databaseCluster(on).machine)),
-  '/site/version': route('registered', programsSchema, (on, body) => hasVersion(on.layout, body)),
+  route(WAY_BACK, 'database', (on) => inspectWayBack(databaseCluster(on).machine)),
+  route(COMMITS, 'database', (on, body) => commitsIn(on.layout, body)),
+  route(DRILL, 'database', (on) => drillObstacles(databaseCluster(on).machine)),
+  route(HAS_VERSION, 'registered', (on, body) => hasVersion(on.layout, body)),
   // It never has query text, because a removed machine's certificate is enough.
-  '/report': route('database', z.object({}), ({ layout }) =>
+  route(REPORT, 'database', ({ layout }) =>
     runReportPart({ configFile: machineConfigFile(layout), environment: {}, queryText: false }),
   ),
-  '/recovery/report': route('database', movesSchema, (on, moves) => on.recovery.report(moves)),
-  '/recovery/hold': route('database', holdSchema, (on, hold) => on.recovery.hold(hold)),
-  '/recovery/release': route('database', releaseSchema, (on, { time }) =>
-    on.recovery.release(time),
-  ),
+  route(RECOVERY_REPORT, 'database', (on, moves) => on.recovery.report(moves)),
+  route(HOLD, 'database', (on, hold) => on.recovery.hold(hold)),
+  route(RELEASE_HOLD, 'database', (on, { time }) => on.recovery.release(time)),
 
-  '/own-settings': route('registered', noBody, (on) => answerOwnSettings(databaseCluster(on))),
-  '/edit-settings': route('registered', fileEditSchema, (on, edit) =>
+  route(OWN_SETTINGS, 'registered', (on) => answerOwnSettings(databaseCluster(on))),
+  route(EDIT_SETTINGS, 'registered', (on, edit) =>
     answerEditSettings(databaseCluster(on), edit, on.log),
   ),
 
-  '/site/compare': route('otherSite', stretchesSchema, (on, body) => commitsIn(on.layout, body)),
-  '/site': route('otherSite', z.object({ stamp: z.string().optional() }), (on, { stamp }) =>
-    on.rounds().sites.answer(stamp),
-  ),
-};
+  route(COMPARE, 'otherSite', (on, body) => commitsIn(on.layout, body)),
+  route(SITE_REPORT, 'otherSite', (on, { stamp }) => on.rounds().sites.answer(stamp)),
+]);

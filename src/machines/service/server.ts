@@ -69,7 +69,7 @@ export async function listen(
 
 async function answer(backend: Backend, request: IncomingMessage): Promise<unknown> {
   const { url = '', headers, socket } = request;
-  const route = Object.hasOwn(ROUTES, url) ? ROUTES[url] : undefined;
+  const route = ROUTES.get(url);
   if (route === undefined) throw new Refusal('there is no such request');
   await requireCaller(route.caller, socket as TLSSocket, () => backend.rounds().cluster.read());
   const isSmall = Number(headers['content-length']) <= MAX_BODY_BYTES;

@@ -4,7 +4,6 @@
  * No failover depends on it.
  */
 
-import { FLAGS_FOR_OLDEST_PEER } from '../../base/version.ts';
 import { readFile, rm } from 'node:fs/promises';
 import type { Server } from 'node:https';
 import { clock } from '../../base/clock.ts';
@@ -13,6 +12,7 @@ import { exists, writeAtomically } from '../../base/files.ts';
 import { signalProcess } from '../../base/proc.ts';
 import { TIME_SCALE } from '../../base/time-scale.ts';
 import { isRoot } from '../../base/users/account.ts';
+import { FLAGS_FOR_OLDEST_PEER } from '../../base/version.ts';
 import { Cluster, keysOfMachine, type Snapshot } from '../cluster.ts';
 import { updateHosts } from '../daemon/hosts.ts';
 import type { Duty, DutyContext } from '../duty.ts';

@@ -1,15 +1,15 @@
 /** How the primary site admits a second site that presents a join token. */
-import { UPDATE_PATHS } from '../../core/model/release.ts';
-import { releaseRefusal } from '../../base/version.ts';
+
 import * as z from 'zod';
 import { valueAt } from '../../base/objects.ts';
+import { releaseRefusal } from '../../base/version.ts';
 import { proxiesAreClosed } from '../../config/access.ts';
 import { parseBoolean } from '../../config/schema/values.ts';
 import { ADOPTION_OPEN, upgradeProblem } from '../../core/model/in-progress.ts';
-import { UPDATE_SERVICES } from '../../protocol/machine-services.ts';
+import { UPDATE_PATHS } from '../../core/model/release.ts';
 import type { Cluster, Snapshot } from '../cluster.ts';
 import { readInheritance } from '../daemon/inheritance.ts';
-import { admissionSchema, releaseSchema } from '../protocol.ts';
+import { admissionSchema, machineRequest, releaseSchema } from '../protocol.ts';
 import { Refusal, type Registry, refuseClash, useToken } from '../registry.ts';
 import { COMMANDS, unfinished } from '../rotation/record.ts';
 import { passwordsSchema, readPasswords } from '../settings.ts';
@@ -95,3 +95,10 @@ export async function admitSite(
   await changeConfig(cluster, (config) => withSiteSlot(config, true));
   return { report: await report(snapshot), passwords, inheritance };
 }
+
+export const SITE_JOIN = machineRequest(
+  '/site/join',
+  siteApplicationSchema,
+  siteAdmissionSchema,
+  20_000,
+);

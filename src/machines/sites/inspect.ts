@@ -1,25 +1,25 @@
 /** Finds out the present state of the link between the sites, for the commands. */
+import type { Known } from '../../core/model/known.ts';
 import { forkOf, type Stretch, stretchesAfter } from '../../postgres/wal/fork.ts';
 import type { OtherSite, OwnWal } from '../../protocol/other-site.ts';
 import { type Snapshot, withCluster } from '../cluster.ts';
-import { requestPeer } from '../protocol.ts';
+import { askMachine } from '../protocol.ts';
 import type { Machine } from '../settings.ts';
-import { commitsSchema } from './local-data.ts';
+import { COMMITS, COMPARE, type Commits } from './local-data.ts';
 import type { Description } from './record.ts';
 import { speakerOf } from './report.ts';
-import { postToOtherSite } from './trust.ts';
-import { type Exchange, exchangeSchema } from './watch.ts';
+import { askSiteMachine } from './trust.ts';
+import { type Exchange, SITE_STATUS } from './watch.ts';
 
-/**
- * This is long, because the machine that is asked may first have to finish a request to a site that does not answer.
- */
-const ANSWER_MS = 20_000;
 /** `doctor` counts the commits in this much WAL. `rejoin-site` has no such limit. */
 const COUNT = { bytes: 512 * 1024 ** 2, ms: 5000 };
 
+/** @throws Error the machine that speaks for this site cannot be asked */
 export async function askExchange(machine: Machine, snapshot: Snapshot): Promise<Exchange> {
   const speaker = speakerOf(snapshot, machine.address);
-  return exchangeSchema.parse(await requestPeer(machine, speaker, '/site/status', {}, ANSWER_MS));
+  const answer = await askMachine(machine, speaker, SITE_STATUS, {});
+  if (!answer.known) throw new Error(answer.why);
+  return answer.value;
 }
 
 export function inspectOtherSite(machine: Machine): Promise<OtherSite> {
@@ -48,10 +48,16 @@ export async function compareSites(
   const fork = Math.min(forkOf(here, here.lsn, there), there.lsn);
   const [onlyHere, onlyThere] = await Promise.all([
     measure(stretchesAfter(here, here.lsn, fork), (stretches) =>
-      requestPeer(machine, own.speaker, '/site/commits', stretches, COUNT.ms),
+      askMachine(machine, own.speaker, { ...COMMITS, timeoutMs: COUNT.ms }, stretches),
     ),
     measure(stretchesAfter(there, there.lsn, fork), (stretches) =>
-      postToOtherSite(machine, description, other.speaker, '/site/compare', stretches, COUNT.ms),
+      askSiteMachine(
+        machine,
+        description,
+        other.speaker,
+        { ...COMPARE, timeoutMs: COUNT.ms },
+        stretches,
+      ),
     ),
   ]);
   return { here: onlyHere, there: onlyThere };
@@ -60,11 +66,11 @@ export async function compareSites(
 /** The commits are left out if there is too much WAL, or if the site cannot count them. */
 async function measure(
   stretches: readonly Stretch[],
-  count: (stretches: readonly Stretch[]) => Promise<unknown>,
+  count: (stretches: readonly Stretch[]) => Promise<Known<Commits>>,
 ): Promise<OwnWal> {
   const bytes = stretches.reduce((sum, { from, to }) => sum + to - from, 0);
-  const answer = bytes > 0 && bytes <= COUNT.bytes && (await count(stretches).catch(() => null));
-  const { data } = commitsSchema.safeParse(answer);
-  if (data === undefined) return { bytes };
-  return { bytes, commits: { count: data.count, complete: data.complete, times: data.times } };
+  const answer = bytes > 0 && bytes <= COUNT.bytes ? await count(stretches) : null;
+  if (!answer?.known) return { bytes };
+  const { ids: _ids, ...commits } = answer.value;
+  return { bytes, commits };
 }

@@ -2,7 +2,6 @@
 import { forkOf, type Stretch, stretchesAfter, stretchesOf } from '../../postgres/wal/fork.ts';
 import type { OtherSite } from '../../protocol/other-site.ts';
 import type { RefusedSite, Server, Side } from './report.ts';
-import { roleIn } from './roles.ts';
 
 /** A standby site that streams, and lacks older commits than this, counts as stalled. */
 const BEHIND_SECONDS = 60;

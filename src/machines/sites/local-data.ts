@@ -1,4 +1,5 @@
 /** What the commands for two sites ask a machine about its own data and programs. */
+
 import { dirname } from 'node:path';
 import * as z from 'zod';
 import { clock } from '../../base/clock.ts';
@@ -6,6 +7,7 @@ import { packagedBinDirs, parseVersion, Tools } from '../../postgres/exec/tools.
 import { readCommits, widened } from '../../postgres/wal/commits.ts';
 import type { Layout } from '../layout.ts';
 import { localSql } from '../postgres/sql.ts';
+import { machineRequest, noBody } from '../protocol.ts';
 import { daemonConfig } from '../recovery/local-server.ts';
 import { openWal } from '../recovery/local-wal.ts';
 import type { Machine } from '../settings.ts';
@@ -13,9 +15,9 @@ import { output } from '../system/programs.ts';
 
 const STALL_MS = 20_000;
 
-export const stretchesSchema = z.array(
-  z.object({ timeline: z.int(), from: z.number(), to: z.number() }),
-);
+export const stretchesSchema = z
+  .array(z.object({ timeline: z.int(), from: z.number(), to: z.number() }))
+  .readonly();
 
 export const commitsSchema = z.object({
   count: z.int(),
@@ -109,3 +111,9 @@ export async function drillObstacles(machine: Machine): Promise<string[]> {
     ),
   ].filter((one) => typeof one === 'string');
 }
+
+export const COMMITS = machineRequest('/site/commits', stretchesSchema, commitsSchema, 30 * 60_000);
+/** The same for the other site, which proves its right in another way. */
+export const COMPARE = { ...COMMITS, path: '/site/compare' };
+export const HAS_VERSION = machineRequest('/site/version', programsSchema, z.boolean(), 10_000);
+export const DRILL = machineRequest('/site/drill', noBody, z.array(z.string()), 10_000);

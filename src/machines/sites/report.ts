@@ -1,13 +1,14 @@
 /** What a site answers when the other one asks. */
-import { acceptedAnswer, releaseSchema } from '../protocol.ts';
-import { FLAGS_FOR_OLDEST_PEER, THIS_RELEASE } from '../../base/version.ts';
+
 import { readFile } from 'node:fs/promises';
 import * as z from 'zod';
 import { clock, within } from '../../base/clock.ts';
+import { FLAGS_FOR_OLDEST_PEER, THIS_RELEASE } from '../../base/version.ts';
 import { recordedTimeline } from '../../core/timeline/reservations.ts';
 import { parseHistory } from '../../postgres/wal/history.ts';
 import type { Snapshot } from '../cluster.ts';
 import { localSql } from '../postgres/sql.ts';
+import { acceptedAnswer, releaseSchema } from '../protocol.ts';
 import { type Registry, sha256 } from '../registry.ts';
 import { readLocalSecrets } from '../secrets/files.ts';
 import { secretsSchema, versionOf } from '../secrets/secrets.ts';
@@ -15,7 +16,7 @@ import { type Machine, passwordsSchema } from '../settings.ts';
 import { certificatesIn, generationOf } from '../tls/authority-files.ts';
 import { type Description, descriptionSchema, mayHavePrimary } from './record.ts';
 import { stateIn } from './role-store.ts';
-import { type Claim, claimOf, offersSecrets, ROLES, roleIn } from './roles.ts';
+import { type Claim, claimOf, offersSecrets, ROLES } from './roles.ts';
 import { sharedSettings } from './settings.ts';
 
 const QUERY_MS = 2000;

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { clock } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import { exists } from '../../base/files.ts';
+import type { Known } from '../../core/model/known.ts';
 import { type Cluster, type Snapshot, withCluster } from '../cluster.ts';
 import type { Layout } from '../layout.ts';
 import { daemonConfig, stopServer } from '../recovery/local-server.ts';
@@ -74,9 +75,11 @@ export async function stopWithoutEtcd(
 ): Promise<void> {
   const site = await readSite(machine.layout);
   if (!site?.leads || !(await runsPrimary(machine))) return;
-  const other = await askOtherSite(machine, site.other, {}).catch(() => null);
-  if (other === null || !isSuperseded(site, other)) return;
-  log(`${other.scope} is the primary site, and etcd does not answer here; stopping PostgreSQL`);
+  const other = await askOtherSite(machine, site.other, {});
+  if (!other.known || !isSuperseded(site, other.value)) return;
+  log(
+    `${site.other.scope} is the primary site, and etcd does not answer here; stopping PostgreSQL`,
+  );
   await stopServer(machine.layout, 'fast');
 }
 
@@ -95,18 +98,25 @@ async function stopFor(cluster: Cluster, other: Claim, log: (line: string) => vo
 export async function awaitOwnRole(layout: Layout, log: (line: string) => void): Promise<void> {
   const site = await readSite(layout).catch(() => null);
   if (!site?.leads) return;
-  const ask = async () => askOtherSite(await readMachine(layout), site.other, {});
-  let other = await ask().catch(() => null);
+  const ask = (): Promise<Known<Claim>> =>
+    readMachine(layout).then(
+      (machine) => askOtherSite(machine, site.other, {}),
+      (error: unknown) => ({ known: false, why: messageOf(error) }),
+    );
+  let other = await ask();
   let hasLogged = false;
-  while (other !== null && isSuperseded(site, other)) {
-    const seen = other;
+  while (other.known && isSuperseded(site, other.value)) {
+    const seen = other.value;
     try {
       return await withCluster(layout, (one) => stopFor(one, seen, log));
     } catch (error) {
-      if (!hasLogged) log(`waiting: ${site.other.scope} is the primary site, and ${messageOf(error)}`);
+      if (!hasLogged)
+        log(`waiting: ${site.other.scope} is the primary site, and ${messageOf(error)}`);
       hasLogged = true;
     }
     await clock.wait(RETRY_MS);
-    other = await ask().catch(() => seen);
+    // Silence does not take back what the other site has said.
+    const again = await ask();
+    if (again.known) other = again;
   }
 }

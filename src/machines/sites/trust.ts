@@ -3,19 +3,26 @@
  * machine of one site can use the other's etcd. A machine is also identified by its key, so a removed machine is
  * refused although its certificate is still valid.
  */
+
 import { X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
-import { messageOf } from '../../base/errors.ts';
+import * as z from 'zod';
 import { exists, removeIfThere, writeIfChanged } from '../../base/files.ts';
 import { readJson, writeJson } from '../../base/json-file.ts';
+import type { Known } from '../../core/model/known.ts';
 import type { Layout } from '../layout.ts';
-import { post, readTls } from '../protocol.ts';
+import { askMachine, firstKnown, type MachineRequest, machineRequest } from '../protocol.ts';
 import { editYaml, type Machine, readDocument, textAt } from '../settings.ts';
 import { isKeyOfAny } from '../tls/certificates.ts';
 import { addressesOf, type Description, requestsOf, type Site, siteSchema } from './record.ts';
 import { type RefusedSite, type Report, readReport } from './report.ts';
 
-const ANSWER_MS = 3000;
+export const SITE_REPORT = machineRequest(
+  '/site',
+  z.object({ stamp: z.string().optional() }),
+  z.unknown().transform(readReport),
+  3000,
+);
 
 export const ROOT_CERT_KEYS = ['superuser', 'replication', 'rewind'].map(
   (role) => `postgresql.authentication.${role}.sslrootcert`,
@@ -41,31 +48,26 @@ export async function writeSiteFiles(layout: Layout, site: Site | null): Promise
   return keys.length > 0 && (await editYaml(layout.tenure, values));
 }
 
-/** @throws Error that machine of the other site has not answered, or has refused */
-export async function postToOtherSite(
-  { layout, ports }: Machine,
+/** Sends a request to one machine of the other site. Never rejects. */
+export function askSiteMachine<Body, Answer>(
+  machine: Machine,
   other: Description,
   host: string,
-  path: string,
-  body: object,
-  timeoutMs: number,
-): Promise<unknown> {
-  const options = {
-    ...(await readTls(layout)),
+  request: MachineRequest<Body, Answer>,
+  body: NoInfer<Body>,
+): Promise<Known<Answer>> {
+  return askMachine(machine, host, request, body, {
     ca: other.authorities,
-    port: ports.machine,
-    checkServerIdentity: (_host: string, { raw }: { raw: Buffer }) =>
+    checkServerIdentity: (_host, { raw }) =>
       isKeyOfAny(new X509Certificate(raw), requestsOf(other))
         ? undefined
         : new Error('its key is not known here'),
-  };
-  return await post({ ...options, host, path }, body, timeoutMs);
+  });
 }
 
 /**
  * Asks the other site's speaker (see `speakerOf`), or else whichever of its machines answers first.
  * @param stamp that of this site's report. If the other site has not followed that report yet, it asks for it at once.
- * @throws Error no machine has answered
  */
 export async function askOtherSite(
   machine: Machine,
@@ -74,17 +76,15 @@ export async function askOtherSite(
     speaker,
     stamp,
   }: { readonly speaker?: string | undefined; readonly stamp?: string | undefined },
-): Promise<Report | RefusedSite> {
-  const ask = async (host: string): Promise<Report | RefusedSite> =>
-    readReport(await postToOtherSite(machine, other, host, '/site', { stamp }, ANSWER_MS));
+): Promise<Known<Report | RefusedSite>> {
+  const ask = (host: string) => askSiteMachine(machine, other, host, SITE_REPORT, { stamp });
   const addresses = addressesOf(other);
   if (speaker !== undefined && addresses.includes(speaker)) {
-    const report = await ask(speaker).catch(() => null);
-    if (report?.speaker === speaker) return report;
+    const report = await ask(speaker);
+    if (report.known && report.value.speaker === speaker) return report;
   }
   const answers = new Map(addresses.map((host) => [host, ask(host)]));
-  const first = await Promise.any(answers.values()).catch(({ errors }: AggregateError) => {
-    throw new Error(errors.map(messageOf).join('; '));
-  });
-  return (await answers.get(first.speaker)?.catch(() => null)) ?? first;
+  const first = await firstKnown([...answers.values()]);
+  const ofSpeaker = first.known ? await answers.get(first.value.speaker) : undefined;
+  return ofSpeaker?.known ? ofSpeaker : first;
 }

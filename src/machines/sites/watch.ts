@@ -1,9 +1,9 @@
 /** The part of tenure-machine that asks the other site, and brings this one in line with it. */
+
 import { existsSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import * as z from 'zod';
 import { clock } from '../../base/clock.ts';
-import { messageOf } from '../../base/errors.ts';
 import { isObject } from '../../base/objects.ts';
 import { SingleFlight } from '../../base/single-flight.ts';
 import type { Tree } from '../../config/merge.ts';
@@ -11,6 +11,7 @@ import { isPaused } from '../../core/model/cluster.ts';
 import { type OtherSite, otherSiteSchema } from '../../protocol/other-site.ts';
 import type { Snapshot } from '../cluster.ts';
 import type { Duty, DutyContext } from '../duty.ts';
+import { machineRequest, noBody } from '../protocol.ts';
 import { Refusal } from '../registry.ts';
 import type { RotationFollower } from '../rotation/follower.ts';
 import { merged } from '../secrets/secrets.ts';
@@ -20,7 +21,7 @@ import { followingSection, withSiteSlot } from './link-keys.ts';
 import type { Site } from './record.ts';
 import { type Report, readServer, reportOf, sideSchema } from './report.ts';
 import { changeConfig, changeSite, roleAt } from './role-store.ts';
-import { type Role, roleIn, roleOf, takesOver } from './roles.ts';
+import { type Role, roleOf, takesOver } from './roles.ts';
 import { digestsOf, withChanges } from './settings.ts';
 import { settleRole, stopWithoutDaemon, stopWithoutEtcd } from './stop-writes.ts';
 import { askOtherSite, readSite, writeSiteFiles } from './trust.ts';
@@ -29,12 +30,14 @@ import { MoveSchedule, resumeMove } from './unfinished-move.ts';
 /** The pauses between two requests. The other machines ask rarely, and only in case the speaker's service is down. */
 const PAUSE_MS = { least: 250, unanswered: 1000, speaker: 5000, others: 30_000 };
 
-/** The answer to `/site/status`. */
-export const exchangeSchema = z.object({
+const exchangeSchema = z.object({
   status: otherSiteSchema(),
   own: sideSchema,
   other: sideSchema.nullable(),
 });
+
+/** Its limit is long, because the machine may first have to finish a request to a site that does not answer. */
+export const SITE_STATUS = machineRequest('/site/status', noBody, exchangeSchema, 20_000);
 
 export type Exchange = z.infer<typeof exchangeSchema>;
 
@@ -159,9 +162,9 @@ export class SiteWatch implements Duty {
     // The primary's position is read before the standby's, so that a standby which keeps up is never seen to lag.
     if (own.leads) own.server = await readServer(machine, snapshot);
     const hints = { speaker: this.#otherSpeaker, stamp: speaks ? own.stamp : undefined };
-    const answer = await askOtherSite(machine, description, hints).catch(messageOf);
+    const asked = await askOtherSite(machine, description, hints);
     if (!own.leads) own.server = await readServer(machine, snapshot);
-    const claim = typeof answer === 'string' ? null : answer;
+    const claim = asked.known ? asked.value : null;
     const other = claim === null || 'refusal' in claim ? null : claim;
     this.#otherSpeaker = claim?.speaker;
     // Only the speaker acts on the lack of an answer, because another machine may be the only one that is cut off.
@@ -171,7 +174,12 @@ export class SiteWatch implements Duty {
     if (speaks && !isPaused(snapshot.view)) this.#resumeMoveIfDue(own, other, site);
     this.#unfollowed = speaks && other?.stamp !== own.followed ? other : null;
     if (this.#unfollowed !== null) wake();
-    const status = this.#judge.judge(own, description.scope, answer, clock.wall().getTime());
+    const status = this.#judge.judge(
+      own,
+      description.scope,
+      asked.known ? asked.value : asked.why,
+      clock.wall().getTime(),
+    );
     if (speaks && status.state !== this.status?.state)
       log(`other site: ${status.why ?? 'the standby site streams'}`);
     this.status = speaks ? status : undefined;

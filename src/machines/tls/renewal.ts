@@ -1,8 +1,7 @@
 /** Gets a certificate for this machine. A database machine issues its own, and a witness asks one. */
 import { readFile } from 'node:fs/promises';
-import { messageOf } from '../../base/errors.ts';
 import type { Layout } from '../layout.ts';
-import { askDatabaseMachine, renewalSchema } from '../protocol.ts';
+import { askDatabaseMachine, firstKnown, RENEW } from '../protocol.ts';
 import type { Machine } from '../settings.ts';
 import { issue } from './certificates.ts';
 
@@ -13,11 +12,9 @@ export async function obtainCertificate(machine: Machine, files: Layout): Promis
   if (!witness) return await issue(files, { ...machine, request }, cluster.certificate_seconds);
   const ca = await readFile(layout.caCert, 'utf8');
   const body = { request, certificate: await readFile(layout.cert, 'utf8') };
-  const asked = peers.map((host) =>
-    askDatabaseMachine({ host, port: ports.machine }, ca, '/renew', body, renewalSchema),
+  const answer = await firstKnown(
+    peers.map((host) => askDatabaseMachine({ host, port: ports.machine }, ca, RENEW, body)),
   );
-  const { certificate } = await Promise.any(asked).catch(({ errors }: AggregateError) => {
-    throw new Error(errors.map(messageOf).join('; '));
-  });
-  return certificate;
+  if (!answer.known) throw new Error(answer.why);
+  return answer.value.certificate;
 }

@@ -1,8 +1,8 @@
 /** Encodes and decodes `members/<name>`, which other daemons and tools read. Unknown fields are ignored. */
 
-import { FLAGS_FOR_OLDEST_PEER, releaseRefusal } from '../../base/version.ts';
 import { orElse } from '../../base/errors.ts';
 import { isObject } from '../../base/objects.ts';
+import { FLAGS_FOR_OLDEST_PEER, releaseRefusal } from '../../base/version.ts';
 import { archiveReportOf } from '../../core/model/archive.ts';
 import { binariesOf } from '../../core/model/binaries.ts';
 import {

@@ -16,12 +16,16 @@ const world = vi.hoisted(() => ({
 }));
 vi.mock('../../../src/machines/protocol.ts', async (original) => ({
   ...(await original<object>()),
-  requestPeer: async (_machine: unknown, name: string, path: string) => {
-    if (world.off.includes(name)) throw new Error('no answer');
-    if (path === '/way-back') return { problems: [], archives: true, hasFormerArchive: false };
+  askMachine: async (_machine: unknown, name: string, { path }: { path: string }) => {
+    if (world.off.includes(name)) return { known: false, why: 'no answer' };
+    if (path === '/way-back')
+      return { known: true, value: { problems: [], archives: true, hasFormerArchive: false } };
     const leads = name === 'db1';
     const health = { role: leads ? 'primary' : 'standby', leads, paused: false };
-    return { daemon: 'new', health, streams: !leads, obstacle: null, problems: [] };
+    return {
+      known: true,
+      value: { daemon: 'new', health, streams: !leads, obstacle: null, problems: [] },
+    };
   },
 }));
 vi.mock('../../../src/machines/postgres/sql.ts', async (original) => ({

@@ -3,8 +3,9 @@
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { OWN_SETTINGS } from '../../../src/machines/daemon/own-settings.ts';
 import { layoutOf } from '../../../src/machines/layout.ts';
-import { requestPeer } from '../../../src/machines/protocol.ts';
+import { askMachine } from '../../../src/machines/protocol.ts';
 import { readMachine, readPasswords } from '../../../src/machines/settings.ts';
 import { ensureRequest, issue } from '../../../src/machines/tls/certificates.ts';
 import { Lab } from '../../support/lab/index.ts';
@@ -79,9 +80,10 @@ it('shows its settings only to a registered database machine', async () => {
     request: await ensureRequest(layout),
   };
   writeFileSync(layout.cert, await issue(db1.layout, former, 600));
-  await expect(requestPeer(former, db1.address, '/own-settings', {}, 20_000)).rejects.toThrow(
-    /needs the key/,
-  );
+  const request = { ...OWN_SETTINGS, timeoutMs: 20_000 };
+  expect(await askMachine(former, db1.address, request, {})).toMatchObject({
+    why: expect.stringContaining('needs the key'),
+  });
 });
 
 it('refuses while a machine does not answer', async () => {

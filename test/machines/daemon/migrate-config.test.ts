@@ -8,12 +8,10 @@ import { effectiveSettings, loadConfig } from '../../../src/config/index.ts';
 import type { Tree } from '../../../src/config/merge.ts';
 import { type Facts, nextStep } from '../../../src/ctl/machines/migrate-config/next-step.ts';
 import { migrationLines } from '../../../src/ctl/machines/migrate-config/plan-text.ts';
-import type { Snapshot } from '../../../src/machines/cluster.ts';
 import { editOwnFile } from '../../../src/machines/daemon/edit-file.ts';
 import {
   inheritanceOf,
   keepInheritance,
-  refuseOlderRelease,
   withInheritance,
 } from '../../../src/machines/daemon/inheritance.ts';
 import { planMigration, type Unify } from '../../../src/machines/daemon/migration-plan.ts';

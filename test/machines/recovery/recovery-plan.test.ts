@@ -76,6 +76,7 @@ function db(n: number, more: Partial<SurvivorReport> = {}): Answer {
     isPrimary: false,
     keys: keysWith(),
     data: DATA,
+    diskProblem: null,
   };
   return {
     ...silent(n),

@@ -10,7 +10,7 @@ import { sampleMembers } from '../../../src/machines/etcd/samples.ts';
 import { MachineFacts } from '../../../src/machines/health/machine-facts.ts';
 import { DEFAULT_PORTS, layoutOf } from '../../../src/machines/layout.ts';
 import { PgBouncerPools } from '../../../src/machines/pgbouncer/pools.ts';
-import { post, readTls } from '../../../src/machines/protocol.ts';
+import { readTls, send } from '../../../src/machines/protocol.ts';
 import { HealthReport } from '../../../src/machines/service/health-report.ts';
 import { runningServices } from '../../../src/machines/service/running.ts';
 import { type Machine, readMachine } from '../../../src/machines/settings.ts';
@@ -18,7 +18,7 @@ import { PoolerConnection } from '../../../src/postgres/sql/pooler-connection.ts
 
 vi.mock('../../../src/machines/etcd/samples.ts');
 vi.mock('../../../src/machines/postgres/role-passwords.ts');
-vi.mock('../../../src/machines/protocol.ts');
+vi.mock('../../../src/machines/protocol.ts', { spy: true });
 vi.mock('../../../src/machines/service/running.ts');
 vi.mock('../../../src/machines/settings.ts', { spy: true });
 
@@ -114,16 +114,17 @@ it('examines the services once for daemons that ask together, and again after a 
 it.each([
   ['agrees', 'abc', 'abc'],
   ['has other members', 'ab', undefined],
-  ['has a doubt, or is of an earlier release', undefined, undefined],
+  ['has a doubt', undefined, undefined],
   ['does not answer', null, undefined],
 ])("tells the daemon etcd's steady state if the third machine %s", async (_name, third, told) => {
   const machines = VOTERS.map((name) => ({ name, address: name, voter: true, learner: false }));
   const known = { quorum: true, machines, compared: [], problems: [] };
   vi.mocked(readTls).mockResolvedValue({} as never);
-  vi.mocked(post).mockImplementation(async ({ host }) => {
+  vi.mocked(send).mockImplementation(async ({ host }) => {
     const steadyEtcd = host === 'c' ? third : 'abc';
-    if (steadyEtcd === null) throw new Error('no answer');
-    return { services: [], overview: { ...known, rotation: null, etcdFault: null, steadyEtcd } };
+    if (steadyEtcd === null) return { known: false, why: 'no answer' };
+    const overview = { ...known, rotation: null, etcdFault: null, steadyEtcd };
+    return { known: true, value: { services: [], overview } };
   });
   const facts = new MachineFacts(machine.layout);
   await facts.refresh();

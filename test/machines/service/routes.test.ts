@@ -6,7 +6,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { type Layout, layoutOf } from '../../../src/machines/layout.ts';
-import { post } from '../../../src/machines/protocol.ts';
+import {
+  type MachineRequest,
+  machineRequest,
+  noBody,
+  STATUS,
+  send,
+} from '../../../src/machines/protocol.ts';
 import { ROUTES } from '../../../src/machines/service/routes.ts';
 import { listen } from '../../../src/machines/service/server.ts';
 import { createAuthority, ensureRequest, issue } from '../../../src/machines/tls/certificates.ts';
@@ -50,12 +56,27 @@ afterAll(() => {
   rmSync(folder, { recursive: true });
 });
 
-function ask(caller: string, path: string, body: object) {
+function sendAs(caller: string, request: MachineRequest<unknown, unknown>, body: object) {
   const { cert, key } = layoutFor(caller);
   const login = caller !== 'nobody' && { cert: readFileSync(cert), key: readFileSync(key) };
   const { port } = server.address() as AddressInfo;
-  return post({ host: address, port, path, ca: readFileSync(own.caCert), ...login }, body, 30_000);
+  return send({ host: address, port, ca: readFileSync(own.caCert), ...login }, request, body);
 }
+
+async function ask(caller: string, path: string, body: object): Promise<unknown> {
+  const answer = await sendAs(caller, machineRequest(path, noBody, noBody, 30_000), body);
+  if (answer.known) return answer.value;
+  throw new Error(answer.why);
+}
+
+it('takes an answer that does not fit its schema for unknown, and tells it from a refusal', async () => {
+  const request = { ...STATUS, timeoutMs: 30_000 };
+  expect(await sendAs('database', request, {})).toEqual({
+    known: false,
+    why: `${address}: this release of Tenure cannot read its answer to /status`,
+  });
+  expect(await sendAs('nobody', request, {})).toMatchObject({ known: false, isRefusal: true });
+});
 
 const CALLERS = [
   'database',
@@ -90,7 +111,7 @@ const ADMITTED = [
 ] as const;
 
 it('has an expectation for every route', () => {
-  expect(Object.keys(ROUTES).sort()).toEqual(ADMITTED.flatMap(([paths]) => paths).sort());
+  expect([...ROUTES.keys()].sort()).toEqual(ADMITTED.flatMap(([paths]) => paths).sort());
 });
 
 it.each(ADMITTED)('%s admit only %s', async (paths, expected) => {

@@ -25,7 +25,7 @@ const site: Site = {
   settings: {},
 };
 const standby = { config: { standby_cluster: { host: 'db1' }, tenure: { backup } }, site };
-const primary = { leads: true, term: 1, following: false };
+const primary = { leads: true, term: 1, following: false, role: 'primary' as const };
 const seen = { scope: 'west', other: primary, otherWrites: true, ownWrites: false, now: 5 };
 const serverWith = (config: Tree) =>
   effectiveSettings(local, config, { allMembersRunTenure: true }).server;
@@ -74,7 +74,7 @@ describe('a drill', () => {
 
 describe('remove-site', () => {
   const promoted = take([COMMANDS.promote], standby, { ...seen, other: null, otherWrites: false });
-  const heard = { ...seen, other: { ...primary, leads: false } };
+  const heard = { ...seen, other: { ...primary, leads: false, role: 'stopped' as const } };
   const ofOldRelease = (stanza: string): SiteState => ({
     config: { tenure: { backup: { ...backup, stanza } } },
     site: { ...site, leads: true },

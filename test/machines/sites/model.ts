@@ -178,12 +178,12 @@ export const ALL_TRANSITIONS = { ...AUTOMATIC, ...COMMANDS, rejoin: REJOIN };
 function* commands(world: World, name: Name): Generator<Step> {
   const [own, other] = [world[name], world[otherOf(name)]];
   const ordered = noting(world, 'order');
-    for (const [label, transition] of Object.entries({ ...COMMANDS, rejoin: REJOIN })) {
-      const isHarmless = name === 'west' && label !== 'promote';
-      const from = isHarmless ? world : ordered;
-      const done = applying(from, name, [transition], answerTo(world, name));
-      if (done.transition !== null) yield [label, done.world];
-    }
+  for (const [label, transition] of Object.entries({ ...COMMANDS, rejoin: REJOIN })) {
+    const isHarmless = name === 'west' && label !== 'promote';
+    const from = isHarmless ? world : ordered;
+    const done = applying(from, name, [transition], answerTo(world, name));
+    if (done.transition !== null) yield [label, done.world];
+  }
   if (hasSection(own)) {
     const isDrillAgain = isDrill(own.config);
     yield [

@@ -4,9 +4,9 @@ import { clock } from '../../../base/clock.ts';
 import { isPaused } from '../../../core/model/cluster.ts';
 import type { FormerRecord } from '../../../machines/adoption/files.ts';
 import { FormerDaemon } from '../../../machines/adoption/former.ts';
-import { reportSchema } from '../../../machines/adoption/report.ts';
+import { ADOPTION } from '../../../machines/adoption/report.ts';
 import { type Snapshot, withCluster } from '../../../machines/cluster.ts';
-import { requestPeer } from '../../../machines/protocol.ts';
+import { askMachine } from '../../../machines/protocol.ts';
 import type { Plan, ProcedureOptions } from '../../../procedures/procedure.ts';
 import { runProcedure } from '../../../procedures/runner.ts';
 import { withSession } from '../session.ts';
@@ -24,7 +24,6 @@ import { COMMANDS, nameOf } from './plan-text.ts';
 import { type Observed, planRollback } from './rollback-plan.ts';
 import { survey } from './survey.ts';
 
-const REPORT_MS = 15_000;
 /** Each observation costs every machine several logins, while its daemon may be starting. */
 const OBSERVE_MS = 500;
 
@@ -67,13 +66,10 @@ export async function observe({ cluster }: Pick<Context, 'cluster'>): Promise<Ob
     throw new Error('etcd has no record of the adoption; run tenurectl init --adopt again');
   const asked = machines
     .filter(({ witness }) => !witness)
-    .map(async ({ name, address }) => ({
-      name,
-      report: await requestPeer(machine, address, '/adoption', {}, REPORT_MS).then(
-        reportSchema.parse,
-        () => null,
-      ),
-    }));
+    .map(async ({ name, address }) => {
+      const answer = await askMachine(machine, address, ADOPTION, {});
+      return { name, report: answer.known ? answer.value : null };
+    });
   return {
     ...{ snapshot, adoption, product: former.product, sharedKeys: former.shared_keys },
     machines: await Promise.all(asked),

@@ -1,28 +1,24 @@
 /** What the machines say about a rollback, and what it does about an archive that Tenure has turned on. */
 import type { Tree } from '../../../config/merge.ts';
-import { setsUpArchive, type WayBack, wayBackSchema } from '../../../machines/adoption/way-back.ts';
+import { setsUpArchive, WAY_BACK, type WayBack } from '../../../machines/adoption/way-back.ts';
 import type { Snapshot } from '../../../machines/cluster.ts';
-import { requestPeer } from '../../../machines/protocol.ts';
+import { askMachine } from '../../../machines/protocol.ts';
 import type { Machine } from '../../../machines/settings.ts';
-
-const ANSWER_MS = 15_000;
 
 export const IDLE_ARCHIVE = '/bin/true';
 
 type Report = WayBack & { readonly name: string };
 
-/** A machine that is off, or runs an earlier release, has no problems: the way back must not depend on it. */
+/** A machine that does not answer has no problems: the way back must not depend on it. */
 const NO_ANSWER: WayBack = { problems: [], archives: null, hasFormerArchive: false };
 
 export async function askWayBack(machine: Machine, { registry }: Snapshot): Promise<Report[]> {
   const asked = registry.machines
     .filter(({ witness }) => !witness)
-    .map(({ name, address }) =>
-      requestPeer(machine, address, '/way-back', {}, ANSWER_MS).then(
-        (answer) => ({ name, ...wayBackSchema.parse(answer) }),
-        () => ({ name, ...NO_ANSWER }),
-      ),
-    );
+    .map(async ({ name, address }) => {
+      const answer = await askMachine(machine, address, WAY_BACK, {});
+      return { name, ...(answer.known ? answer.value : NO_ANSWER) };
+    });
   return await Promise.all(asked);
 }
 

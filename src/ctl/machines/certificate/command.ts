@@ -1,4 +1,5 @@
 /** `tenurectl certificate`. Every machine trusts a new CA before any presents its certificate. Each step can be repeated. */
+
 import { readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { clock } from '../../../base/clock.ts';
@@ -8,9 +9,10 @@ import { serviceCommand, sudo } from '../../../base/system-commands.ts';
 import { readable } from '../../../base/users/kept-files.ts';
 import { pollUntil } from '../../../base/wait.ts';
 import { accessListOf } from '../../../config/access.ts';
+import type { Known } from '../../../core/model/known.ts';
 import type { Cluster, Snapshot } from '../../../machines/cluster.ts';
 import { localAddress } from '../../../machines/layout.ts';
-import { type Status, statusOf } from '../../../machines/protocol.ts';
+import { askStatus, type Status } from '../../../machines/protocol.ts';
 import { daemonConfig } from '../../../machines/recovery/local-server.ts';
 import {
   type SecretChanges,
@@ -42,7 +44,7 @@ import { tryLogin } from './trial-login.ts';
 
 const STEP = { everyMs: 250, limitMs: 60_000 };
 
-type Statuses = Map<string, Status | null>;
+type Statuses = Map<string, Known<Status>>;
 
 /** @param key absent: it is in the certificate's file */
 export async function readCertificate(
@@ -133,13 +135,14 @@ async function refuseObstacles({ machine }: Cluster, snapshot: Snapshot): Promis
   const { site } = snapshot.registry;
   if (snapshot.view.adoption === 'open') refuse('the adoption is open; finish it first');
   if (site && !site.leads) refuse(`run this at the primary site, ${site.other.scope}`);
-  const report = site && (await askOtherSite(machine, site.other, {}).catch(() => null));
-  if (report && 'refusal' in report) refuse(`${report.scope} ${report.refusal}`);
+  const report = site && (await askOtherSite(machine, site.other, {}));
+  if (report?.known && 'refusal' in report.value)
+    refuse(`${report.value.scope} ${report.value.refusal}`);
   const checks = databaseMachines(snapshot).map(async ({ name, address }) => {
-    const status = await statusOf(machine, address);
-    if (status && status.secretsLoaded === undefined)
-      refuse(`${name} runs a release of Tenure without this command; upgrade it first`);
-    if (status === null && (await isReachable(address, machine.ports.postgres)))
+    const status = await askStatus(machine, address);
+    if (status.known && status.value.secretsLoaded === undefined)
+      refuse([`${name} does not load secrets now`, ...status.value.problems].join('; '));
+    if (!status.known && (await isReachable(address, machine.ports.postgres)))
       refuse(
         `PostgreSQL runs on ${name}, but its tenure-machine does not answer; run ${sudo(serviceCommand('restart', 'tenure-machine'))} there`,
       );
@@ -162,11 +165,12 @@ async function store(
     const snapshot = await cluster.read();
     const version = versionOf((await openSecrets(cluster.machine.layout, snapshot)).secrets);
     const answers = databaseMachines(snapshot).map(
-      async ({ name, address }) => [name, await statusOf(cluster.machine, address)] as const,
+      async ({ name, address }) => [name, await askStatus(cluster.machine, address)] as const,
     );
     const statuses = new Map(await Promise.all(answers));
-    const late = [...statuses].flatMap(([name, status]) => {
-      if (status === null) return [];
+    const late = [...statuses].flatMap(([name, answer]) => {
+      if (!answer.known) return [];
+      const status = answer.value;
       const why = status.secretsLoaded === version ? whyNot(status) : 'has not loaded the change';
       return why === null ? [] : [`${name} ${why}`, ...status.problems].join('; ');
     });

@@ -1,4 +1,5 @@
 /** What a change of the certificate of PostgreSQL and PgBouncer means for clients, and whether a machine has followed. Pure. */
+import type { Known } from '../../../core/model/known.ts';
 import type { Presented, Status } from '../../../machines/protocol.ts';
 import { fingerprintOf } from '../../../machines/tls/certificates.ts';
 import {
@@ -62,12 +63,12 @@ export function whyNotPresented({ presented }: Status, wanted: Wanted): string |
   return late.length === 0 ? null : `still has the former certificate in ${late.join(' and ')}`;
 }
 
-/** @param statuses by machine; null for one that is off */
-export function resultLines(statuses: ReadonlyMap<string, Status | null>): string[] {
+/** @param statuses by machine */
+export function resultLines(statuses: ReadonlyMap<string, Known<Status>>): string[] {
   const current = new Map<string, string[]>();
   const others: string[] = [];
   for (const [name, status] of statuses) {
-    const presented = status?.presented;
+    const presented = status.known ? status.value.presented : undefined;
     if (presented === undefined) {
       others.push(`${name} does not answer, and gets the certificate when it returns.`);
       continue;

@@ -1,17 +1,17 @@
 /** `tenurectl migrate-config`. */
 
 import { clock } from '../../../base/clock.ts';
-import { messageOf } from '../../../base/errors.ts';
 import { dynamicFaults } from '../../../config/dynamic-validation.ts';
 import type { ClusterView } from '../../../core/model/model.ts';
 import { shell } from '../../../health/remedies.ts';
 import type { Cluster } from '../../../machines/cluster.ts';
 import { editedKeys, planMigration, type Unify } from '../../../machines/daemon/migration-plan.ts';
 import { gatherSettings } from '../../../machines/daemon/own-settings.ts';
-import { requestPeer } from '../../../machines/protocol.ts';
+import { EDIT_SETTINGS } from '../../../machines/daemon/requests.ts';
+import { askMachine } from '../../../machines/protocol.ts';
 import { withChanges } from '../../../machines/secrets/secrets.ts';
 import { openSecrets, updateSecrets } from '../../../machines/secrets/store.ts';
-import { checkOn, OLDER_DAEMON } from '../../../peers/config-checks.ts';
+import { checkOn } from '../../../peers/config-checks.ts';
 import { stateOf } from '../../../peers/member-status.ts';
 import type { Plan } from '../../../procedures/procedure.ts';
 import { runProcedure } from '../../../procedures/runner.ts';
@@ -97,7 +97,6 @@ async function observeDaemon(
   const member = view.members.find((one) => one.name === name);
   if (member === undefined) return 'does not run; start tenure@main there';
   const check = await checkOn(session.members, member, { before: {}, after: {} }, ANSWER_MS);
-  if (check === OLDER_DAEMON) return 'is of an older release; run tenurectl restart --rolling';
   if (typeof check === 'string') return `does not answer: ${check}`;
   const state = await stateOf(session, member);
   if (typeof state === 'string') return `does not answer: ${state}`;
@@ -137,14 +136,7 @@ async function act({ store }: Session, cluster: Cluster, action: Action): Promis
   else {
     const entry = (await cluster.read()).registry.machines.find(({ name }) => name === action.name);
     if (entry === undefined) return;
-    await requestPeer(
-      cluster.machine,
-      entry.address,
-      '/edit-settings',
-      action.edit,
-      ANSWER_MS,
-    ).catch((cause: unknown) => {
-      throw new Error(`${entry.name}: ${messageOf(cause)}`, { cause });
-    });
+    const answer = await askMachine(cluster.machine, entry.address, EDIT_SETTINGS, action.edit);
+    if (!answer.known) throw new Error(`${entry.name}: ${answer.why}`);
   }
 }

@@ -1,4 +1,5 @@
 /** `tenurectl recover`: plans, stops the survivors, records the decision, and then runs the steps. */
+
 import { readFile } from 'node:fs/promises';
 import { clock } from '../../../base/clock.ts';
 import { invalid } from '../../../base/errors.ts';
@@ -20,9 +21,10 @@ import { noticesIn, signNotice } from '../../../machines/recovery/notice.ts';
 import { readEtcdAt } from '../../../machines/recovery/notice-exchange.ts';
 import {
   type Data,
+  HOLD,
   type Moves,
   ownReport,
-  reportSchema,
+  RELEASE_HOLD,
 } from '../../../machines/recovery/report.ts';
 import { EMPTY_REGISTRY } from '../../../machines/registry.ts';
 import { whyLockedOut } from '../../../machines/rotation/missed.ts';
@@ -291,9 +293,9 @@ async function holdSurvivors(
     for (const { name, contact: address } of plan.survivors) {
       const isOwn = name === machine.name;
       if (isOwn) await holdOwnMachine(machine, hold);
-      const report = isOwn
-        ? await ownReport(machine, hold.survivors)
-        : reportSchema.parse(await askSurvivor(machine, address, '/recovery/hold', hold));
+      const answer = isOwn ? null : await askSurvivor(machine, address, HOLD, hold);
+      if (answer?.known === false) throw new Error(answer.why);
+      const report = answer?.value ?? (await ownReport(machine, hold.survivors));
       held[isOwn ? 'unshift' : 'push']({
         address,
         report,
@@ -330,8 +332,11 @@ async function releaseAbandoned(machine: Machine, { survivors }: Situation): Pro
 /** Tries for a while, because tenure-machine restarts after a hold. */
 async function release(machine: Machine, { name, contact }: Survivor, time: number): Promise<void> {
   if (name === machine.name) return await releaseHold(machine.layout, time);
-  await pollUntil(clock, { limitMs: REPORT_MS, everyMs: POLL_MS }, () =>
-    askSurvivor(machine, contact, '/recovery/release', { time }).catch(() => null),
+  await pollUntil(
+    clock,
+    { limitMs: REPORT_MS, everyMs: POLL_MS },
+    () => askSurvivor(machine, contact, RELEASE_HOLD, { time }),
+    ({ known }) => known,
   );
 }
 

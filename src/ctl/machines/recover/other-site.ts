@@ -1,5 +1,3 @@
-/** What the other site means for a recovery. It may have received commits that no survivor has. */
-import { messageOf } from '../../../base/errors.ts';
 import { isAhead, type Position } from '../../../core/model/history.ts';
 import { formatLsn } from '../../../core/model/lsn.ts';
 import type { Data } from '../../../machines/recovery/report.ts';
@@ -33,7 +31,8 @@ export async function askSite(
   // The daemon's files, which stand in for lost keys, have no registry.
   const site = registry.site === undefined ? await readSite(machine.layout) : registry.site;
   if (site === null) return null;
-  return { site, other: await askOtherSite(machine, site.other, {}).catch(messageOf) };
+  const other = await askOtherSite(machine, site.other, {});
+  return { site, other: other.known ? other.value : other.why };
 }
 
 export const isReplaced = ({ site, other }: SiteAnswer): boolean =>

@@ -1,22 +1,21 @@
 import { connect } from 'node:tls';
 import { clock, within } from '../../../base/clock.ts';
-import { messageOf } from '../../../base/errors.ts';
 import { pollUntil } from '../../../base/wait.ts';
+import type { Known } from '../../../core/model/known.ts';
 import { isStandby, remoteSql } from '../../../machines/postgres/sql.ts';
-import { post, readTls } from '../../../machines/protocol.ts';
+import { askMachine, type MachineRequest, readTls } from '../../../machines/protocol.ts';
 import { registryOf } from '../../../machines/recovery/kept-keys.ts';
 import { portState, readEtcdAt } from '../../../machines/recovery/notice-exchange.ts';
 import {
   type Moves,
   ownReport,
-  reportSchema,
+  RECOVERY_REPORT,
   type SurvivorReport,
 } from '../../../machines/recovery/report.ts';
 import type { Machine } from '../../../machines/settings.ts';
 
 const CONNECT_MS = 2200;
 const ANSWER_MS = 5000;
-const REQUEST_MS = 30_000;
 /** How long a refused port is tried: in general, and on a machine that an interrupted run has made restart. */
 const RESTART_MS = { any: 4000, held: 20_000 } as const;
 const POLL_MS = 200;
@@ -32,26 +31,26 @@ export interface Answer {
 }
 
 /** Any certificate of the CA is accepted, because that of a machine with a new address names the old one. */
-async function tlsOptions({ layout }: Machine, host: string, port: number) {
-  return { host, port, ...(await readTls(layout)), checkServerIdentity: () => undefined };
-}
+const ANY_NAME = { checkServerIdentity: () => undefined };
 
-export async function askSurvivor(
+export function askSurvivor<Body, Value>(
   machine: Machine,
   address: string,
-  path: '/recovery/report' | '/recovery/hold' | '/recovery/release',
-  body: object,
-): Promise<unknown> {
-  return await post(
-    { ...(await tlsOptions(machine, address, machine.ports.machine)), path },
-    body,
-    REQUEST_MS,
-  );
+  request: MachineRequest<Body, Value>,
+  body: NoInfer<Body>,
+): Promise<Known<Value>> {
+  return askMachine(machine, address, request, body, ANY_NAME);
 }
 
 /** A stranger may have taken the address. A port that accepts and then hangs may be a frozen machine of ours. */
 async function mayBeOurs(machine: Machine, address: string, port: number): Promise<boolean> {
-  const socket = connect({ ...(await tlsOptions(machine, address, port)), timeout: ANSWER_MS });
+  const socket = connect({
+    host: address,
+    port,
+    ...(await readTls(machine.layout)),
+    ...ANY_NAME,
+    timeout: ANSWER_MS,
+  });
   return await new Promise<boolean>((resolve) => {
     socket.on('secureConnect', () => resolve(true)).on('timeout', () => resolve(true));
     socket.on('error', ({ code }: NodeJS.ErrnoException) => resolve(WRONG_DATES.includes(code)));
@@ -65,11 +64,7 @@ export async function askAddress(machine: Machine, address: string, moves: Moves
   const askRole = async (): Promise<boolean> =>
     await isStandby(await remoteSql(machine, address, ports.postgres));
   const [report, etcd, standby, ...services] = await Promise.all([
-    ifOpen(ports.machine, () =>
-      askSurvivor(machine, address, '/recovery/report', moves)
-        .then(reportSchema.parse)
-        .catch(messageOf),
-    ),
+    ifOpen(ports.machine, () => askSurvivor(machine, address, RECOVERY_REPORT, moves)),
     ifOpen(ports.etcdClient, () => readEtcdAt(machine, address)),
     ifOpen(ports.postgres, () =>
       within(clock, ANSWER_MS, 'PostgreSQL', askRole()).catch(() => null),
@@ -79,14 +74,14 @@ export async function askAddress(machine: Machine, address: string, moves: Moves
     ),
   ]);
   const found = { address, hasQuorum: etcd !== null };
-  if (report !== null && typeof report !== 'string')
-    return { ...found, report, isPrimary: report.isPrimary, failure: null };
+  if (report?.known)
+    return { ...found, report: report.value, isPrimary: report.value.isPrimary, failure: null };
   const runs = standby !== null || services.includes(true);
   return {
     ...found,
     report: null,
     isPrimary: standby === false,
-    failure: runs ? (report ?? 'no connection') : null,
+    failure: runs ? (report?.why ?? 'no connection') : null,
   };
 }
 

@@ -10,23 +10,18 @@ import { LEAST_TTL_SECONDS } from '../../../machines/etcd/restart-rules.ts';
 import { hostPort } from '../../../machines/layout.ts';
 import { rotationOfRoles } from '../../../machines/postgres/role-passwords.ts';
 import { isStandby, remoteSql } from '../../../machines/postgres/sql.ts';
-import { requestPeer } from '../../../machines/protocol.ts';
-import { type Entry, Refusal, vacated } from '../../../machines/registry.ts';
+import { askMachine, ROTATION } from '../../../machines/protocol.ts';
+import { type Entry, vacated } from '../../../machines/registry.ts';
 import {
   positionOf,
   type Rotation,
   type RotationStatus,
-  reportSchema,
 } from '../../../machines/rotation/record.ts';
 import { isPrepared, removedHolders } from '../../../machines/rotation/registry-changes.ts';
-import { UNKNOWN_REQUEST } from '../../../machines/services-client.ts';
 import type { Machine } from '../../../machines/settings.ts';
 import { askExchange } from '../../../machines/sites/inspect.ts';
 import { isListening } from '../../../machines/system/own-address.ts';
 import { etcdFollows } from '../../../machines/tls/handshakes.ts';
-import { UPDATE_SERVICES } from '../../../protocol/machine-services.ts';
-
-const REPORT_MS = 5000;
 
 export interface MachineFacts {
   readonly name: string;
@@ -135,23 +130,15 @@ async function observeMachine(
   const prepared =
     !machine.cluster.own_etcd || (authority !== undefined && isPrepared(entry, authority));
   const facts = { name, address, sources, witness, voter: voters.includes(address), prepared };
-  try {
-    const answer = await requestPeer(machine, address, '/rotation', {}, REPORT_MS);
-    const report = reportSchema.parse(answer);
-    return { ...facts, report };
-  } catch (cause) {
-    if (cause instanceof Refusal && UNKNOWN_REQUEST.test(cause.message)) {
-      const error = `it runs an earlier release; install this one there, and run ${UPDATE_SERVICES}`;
-      return { ...facts, report: { error } };
-    }
-    if (authority && authority.phase !== 'open' && !prepared) return { ...facts, report: 'off' };
-    const { machine: own, rest, postgres, etcdClient } = machine.ports;
-    const open = await Promise.all(
-      [own, rest, postgres, etcdClient].map((port) => isListening(machine, address, port)),
-    );
-    const error = `it runs, but its tenure-machine does not answer (${messageOf(cause)})`;
-    return { ...facts, report: open.includes(true) ? { error } : 'off' };
-  }
+  const answer = await askMachine(machine, address, ROTATION, {});
+  if (answer.known) return { ...facts, report: answer.value };
+  if (authority && authority.phase !== 'open' && !prepared) return { ...facts, report: 'off' };
+  const { machine: own, rest, postgres, etcdClient } = machine.ports;
+  const open = await Promise.all(
+    [own, rest, postgres, etcdClient].map((port) => isListening(machine, address, port)),
+  );
+  const error = `it runs, but its tenure-machine does not answer (${answer.why})`;
+  return { ...facts, report: open.includes(true) ? { error } : 'off' };
 }
 
 function obstaclesOf(

@@ -1,4 +1,5 @@
 /** `tenurectl secret`. */
+
 import { repositoryProblem } from '../../../backup/access-check.ts';
 import { clock } from '../../../base/clock.ts';
 import { sudo } from '../../../base/system-commands.ts';
@@ -7,8 +8,9 @@ import { repositoriesOf } from '../../../config/backup.ts';
 import { cachedDynamic, withClusterBackup } from '../../../config/cluster-backup.ts';
 import { loadConfig } from '../../../config/load.ts';
 import { NOTIFY_PREFIX } from '../../../config/notifications.ts';
+import type { Known } from '../../../core/model/known.ts';
 import type { Cluster, Snapshot } from '../../../machines/cluster.ts';
-import { type Status, statusOf } from '../../../machines/protocol.ts';
+import { askStatus, type Status } from '../../../machines/protocol.ts';
 import {
   type SecretChanges,
   type Secrets,
@@ -90,7 +92,7 @@ export async function changeSecrets(
     (all) => all.every(({ state }) => state !== 'behind'),
   );
   reportDelivery(terminal, found);
-  if (found.some(({ state }) => state === 'behind' || state === 'unable'))
+  if (found.some(({ state }) => state === 'behind'))
     throw new Error('the change is stored, but has not reached every running machine');
   if (!removes && names.some((name) => name.startsWith(NOTIFY_PREFIX)))
     terminal.say(`Send a test message with: ${sudo('tenurectl notify test')}`);
@@ -140,7 +142,7 @@ async function guardBackups(
 
 interface Delivery {
   readonly name: string;
-  readonly state: 'current' | 'behind' | 'unable' | 'down';
+  readonly state: 'current' | 'behind' | 'down';
   readonly text: string;
 }
 
@@ -150,24 +152,19 @@ async function deliveries(cluster: Cluster): Promise<Delivery[]> {
   const databases = snapshot.registry.machines.filter(({ witness }) => !witness);
   const asked = databases.map(async ({ name, address }) => ({
     name,
-    ...deliveryOf(await statusOf(cluster.machine, address), wanted),
+    ...deliveryOf(await askStatus(cluster.machine, address), wanted),
   }));
   return await Promise.all(asked);
 }
 
 /** A machine is up to date when it has the files and its daemon reads them. */
 export function deliveryOf(
-  status: Pick<Status, 'secrets' | 'daemonSecrets' | 'problems'> | null,
+  status: Known<Pick<Status, 'secrets' | 'daemonSecrets' | 'problems'>>,
   wanted: string,
 ): Omit<Delivery, 'name'> {
-  if (status === null)
+  if (!status.known || status.value.daemonSecrets === undefined)
     return { state: 'down', text: 'does not answer, and catches up when it returns' };
-  const { secrets, daemonSecrets, problems } = status;
-  if (daemonSecrets === undefined)
-    return {
-      state: 'unable',
-      text: 'runs an earlier release; upgrade it, and run tenurectl restart --rolling',
-    };
+  const { secrets, daemonSecrets, problems } = status.value;
   if (secrets !== wanted)
     return { state: 'behind', text: ['is not up to date', ...problems].join('; ') };
   return BY_DAEMON[daemonSecrets];
@@ -179,10 +176,6 @@ const BY_DAEMON = {
   pending: {
     state: 'behind',
     text: "has the files, but its daemon has not loaded tenure.secrets_dir; see the daemon's log",
-  },
-  ignored: {
-    state: 'unable',
-    text: `has the files, but its daemon is of an earlier release and ignores them; run ${sudo('tenurectl restart --rolling')}`,
   },
 } as const;
 

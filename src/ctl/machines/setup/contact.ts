@@ -1,14 +1,18 @@
 /** The machine of a running cluster through which a token's holder enters it. */
-import { FLAGS_FOR_OLDEST_PEER, THIS_RELEASE } from '../../../base/version.ts';
+
 import { readFile } from 'node:fs/promises';
 import { isIPv6 } from 'node:net';
-import type * as z from 'zod';
 import { invalid } from '../../../base/errors.ts';
 import { readable } from '../../../base/users/kept-files.ts';
+import { FLAGS_FOR_OLDEST_PEER, THIS_RELEASE } from '../../../base/version.ts';
 import { type Address, parseAddress } from '../../../config/schema/address.ts';
 import { DEFAULT_PORTS } from '../../../machines/layout.ts';
-import { askDatabaseMachine, fetchAuthority } from '../../../machines/protocol.ts';
-import { parseToken, Refusal } from '../../../machines/registry.ts';
+import {
+  askDatabaseMachine,
+  fetchAuthority,
+  type MachineRequest,
+} from '../../../machines/protocol.ts';
+import { parseToken } from '../../../machines/registry.ts';
 import type { Terminal } from '../../../procedures/terminal.ts';
 import type { JoinToken } from '../arguments.ts';
 
@@ -48,18 +52,18 @@ export async function findContact(target: string, token: string): Promise<Contac
   return { address, secret, ...(await fetchAuthority(address, fingerprint)) };
 }
 
-export async function askContact<T>(
+/** @throws Error the machine has refused, or has not answered */
+export async function askContact<Body extends { secret: string }, Answer>(
   { address, ca, secret }: Contact,
-  path: '/inspect' | '/join' | '/site/join',
-  application: object,
-  schema: z.ZodType<T>,
-): Promise<T> {
-  const body = { ...application, secret, release: THIS_RELEASE, ...FLAGS_FOR_OLDEST_PEER.machine };
-  try {
-    return await askDatabaseMachine(address, ca, path, body, schema);
-  } catch (error) {
-    if (!(error instanceof Refusal)) throw error;
-    const what = 'site' in application ? 'the second site' : 'the join';
-    throw new Error(`${address.host} refused ${what}: ${error.message}`, { cause: error });
-  }
+  request: MachineRequest<Body, Answer>,
+  application: NoInfer<Omit<Body, 'secret'>>,
+): Promise<Answer> {
+  const stated = { secret, release: THIS_RELEASE, ...FLAGS_FOR_OLDEST_PEER.machine };
+  const answer = await askDatabaseMachine(address, ca, request, {
+    ...application,
+    ...stated,
+  } as Body & typeof stated);
+  if (answer.known) return answer.value;
+  const what = 'site' in application ? 'the second site' : 'the join';
+  throw new Error(answer.isRefusal ? `${address.host} refused ${what}: ${answer.why}` : answer.why);
 }

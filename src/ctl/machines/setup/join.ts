@@ -9,7 +9,7 @@ import { readFormerRecord } from '../../../machines/adoption/files.ts';
 import { withCluster } from '../../../machines/cluster.ts';
 import { keepInheritance } from '../../../machines/daemon/inheritance.ts';
 import { hostPort } from '../../../machines/layout.ts';
-import { admissionSchema, type Offer, offerSchema } from '../../../machines/protocol.ts';
+import { type Application, INSPECT, JOIN, type Offer } from '../../../machines/protocol.ts';
 import { parseToken, withEtcdFailed, withFields } from '../../../machines/registry.ts';
 import { writeLocalSecrets } from '../../../machines/secrets/files.ts';
 import { registerSources } from '../../../machines/service/source-addresses.ts';
@@ -179,9 +179,11 @@ export async function checkJoin(
 ) {
   const { layout } = host;
   const { address, ownAddress } = contact;
-  const inspect = async (application: object): Promise<Offer> => {
+  const inspect = async (
+    application: Pick<Application, 'applicant' | 'listening'>,
+  ): Promise<Offer> => {
     const body = { ...application, system: found?.server.system, ...(site && { site }) };
-    const answer = await askContact(contact, '/inspect', body, offerSchema);
+    const answer = await askContact(contact, INSPECT, body);
     return site === undefined ? answer : forSecondSite(answer, site);
   };
   const identity = found
@@ -275,7 +277,7 @@ function admissionStep(host: Host, machine: Machine, contact: Contact, system?: 
   const apply = async (): Promise<void> => {
     // The key is on disk before the token is used, so that an interrupted join is recognized.
     const applicant = { name, address, witness, request: await ensureRequest(layout) };
-    const admission = await askContact(contact, '/join', { applicant, system }, admissionSchema);
+    const admission = await askContact(contact, JOIN, { applicant, system });
     const { caKey, passwords, peers, inheritance } = admission;
     await writeAtomically(layout.caCert, contact.ca, 0o644);
     await writeAtomically(layout.cert, admission.certificate, 0o600);

@@ -1,5 +1,3 @@
-/** The reasons to refuse a drain, and its plan. Pure. */
-import { isPeer } from '../../../core/model/release.ts';
 import { synchronousModeIn } from '../../../config/defaults.ts';
 import { parseBoolean } from '../../../config/schema/values.ts';
 import { isPaused } from '../../../core/model/cluster.ts';

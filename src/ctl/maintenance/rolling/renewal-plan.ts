@@ -23,7 +23,7 @@ async function listPatiently(
     clock,
     { everyMs: POLL_MS, limitMs: START_MS },
     () => services.list(),
-    (machines) => machines.every(({ error, older }) => older || !error),
+    (machines) => machines.every(({ error }) => !error),
   );
 }
 

@@ -118,10 +118,7 @@ export function affectedByRenewal({ cluster }: Pick<Facts, 'cluster'>, turn: Tur
 
 /** The services that are known not to run the installed files. */
 export function outdatedServices({ machines = [] }: Observed): string[] {
-  return [
-    ...renewalsOf(machines, true).map((one) => `${titleOf(one)} needs a restart (${one.reason})`),
-    ...uncheckedMachines(machines.filter(({ older }) => older)),
-  ];
+  return renewalsOf(machines, true).map((one) => `${titleOf(one)} needs a restart (${one.reason})`);
 }
 
 export function uncheckedMachines(machines: readonly MachineReport[]): string[] {

@@ -131,12 +131,6 @@ describe('a rolling restart on the machines of init and join', () => {
     expect(actions()).toBe('n3 daemon');
   });
 
-  it('reports no success while a machine has an older tenure-machine', async () => {
-    const { world, services } = await setUp();
-    services.failures.set('n2', { error: 'too old', older: true });
-    expect(await world.run('--pending')).toBe('the services of n2 are left out: too old');
-  });
-
   it("does not restart a daemon during its member's backup", async () => {
     const { world, actions } = await setUp('n2 etcd', 'n2 daemon');
     world.backup = { kind: 'full backup', member: 'n2' };

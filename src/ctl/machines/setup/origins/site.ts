@@ -6,7 +6,7 @@ import { hostPort } from '../../../../machines/layout.ts';
 import { writeLocalSecrets } from '../../../../machines/secrets/files.ts';
 import { sourcesFor } from '../../../../machines/service/source-addresses.ts';
 import { type Machine, passwordsText, settingsText } from '../../../../machines/settings.ts';
-import { siteAdmissionSchema } from '../../../../machines/sites/admission.ts';
+import { SITE_JOIN } from '../../../../machines/sites/admission.ts';
 import { askExchange } from '../../../../machines/sites/inspect.ts';
 import { followingSection, withSiteSlot } from '../../../../machines/sites/link-keys.ts';
 import { describeSite } from '../../../../machines/sites/report.ts';
@@ -74,7 +74,7 @@ function linkStep(host: Host, machine: Machine, contact: Contact): Step {
     const sources = await sourcesFor(machine, [contact.address.host]);
     const entry = { name, address, request, sources, witness: false, slot: 1 };
     const site = await describeSite(machine, { machines: [entry] });
-    const admission = await askContact(contact, '/site/join', { site }, siteAdmissionSchema);
+    const admission = await askContact(contact, SITE_JOIN, { site });
     const { description: other, settings = {}, secrets, term: otherTerm } = admission.report;
     await writeAtomically(layout.passwords, passwordsText(admission.passwords), 0o600);
     await writeLocalSecrets(layout, secrets);
