@@ -75,7 +75,12 @@ const member = (state: Rollout['members'][number]['state']) => ({
   members: [{ name: 'db1', state }],
 });
 const machine = (value: { configRevision: number; problems: string[] } | null) => ({
-  machines: [{ name: 'db1', status: value ? { known: true as const, value } : { known: false as const, why: 'off' } }],
+  machines: [
+    {
+      name: 'db1',
+      status: value ? { known: true as const, value } : { known: false as const, why: 'off' },
+    },
+  ],
 });
 
 const RESTRICTION = { before: {}, after: { tenure: { client_networks: ['10.0.0.0/8'] } } };

@@ -2,7 +2,6 @@
 
 import { randomUUID } from 'node:crypto';
 import { asUser } from '../../base/system-commands.ts';
-import type { Tree } from '../../config/merge.ts';
 import { isPaused } from '../../core/model/cluster.ts';
 import { releaseRefusals } from '../../core/model/release.ts';
 import { shell } from '../../health/remedies.ts';
@@ -15,10 +14,10 @@ import { COMMITS, HAS_VERSION } from '../../machines/sites/local-data.ts';
 import { describeSite, type Server } from '../../machines/sites/report.ts';
 import { changeSite, roleAt } from '../../machines/sites/role-store.ts';
 import { type Role, rejoin } from '../../machines/sites/roles.ts';
-import { type State, stateOf } from '../../peers/member-status.ts';
+import { stateOf } from '../../peers/member-status.ts';
 import { serverAdvice } from '../../postgres/requirements/packages.ts';
 import { CtlError } from '../../procedures/errors.ts';
-import { JobFailures, jobFailureOf } from '../../procedures/job-failures.ts';
+import { JobFailures } from '../../procedures/job-failures.ts';
 import type { ProcedureOptions } from '../../procedures/procedure.ts';
 import { confirmName } from '../../procedures/runner.ts';
 import { type Awaited, refuseProblems, waitFor } from '../../procedures/step-list.ts';
@@ -26,6 +25,16 @@ import { askContact, findContact, tokenFrom } from '../machines/setup/contact.ts
 import { exchange, type Sites, takeTransition } from './access.ts';
 import { stopSite } from './promote.ts';
 import { askMembers } from './rejoin-members.ts';
+import {
+  awaitedMember,
+  type Course,
+  courseOf,
+  isJobFailure,
+  nextStep,
+  type RejoinFacts,
+  type RejoinStep,
+  type States,
+} from './rejoin-next-step.ts';
 import {
   absenceRefusals,
   changeSincePlan,
@@ -66,16 +75,14 @@ export async function rejoinSite(given: Sites, options: RejoinOptions): Promise<
   const { initialize } = snapshot.view;
   const isOtherSystem =
     initialize.kind === 'initialized' && initialize.systemIdentifier !== primary.system;
-  const clones = options.clone === true || isOtherSystem || relation?.kind === 'needs-clone';
-  // The site follows already, either because an interrupted run has made it so or because nothing was wrong.
-  const onlyWaits = own.following && !clones && relation?.kind !== 'diverged';
-  // All that a drill has written is given up, so no member is asked what it has.
   const { drill } = site;
+  const mustClone = options.clone === true || isOtherSystem;
+  const course = courseOf(own, relation, { mustClone, hadDrill: drill === true });
+  const { onlyWaits } = course;
+  const clones = course.actions.includes('clone');
+  // All that a drill has written is given up, so no member is asked what it has.
   const members =
     onlyWaits || drill ? [] : await askMembers(machine, snapshot.registry, own.server, primary);
-  // A daemon of a refused release might delete its data before this site has a new copy.
-  const outdated = async (): Promise<string[]> =>
-    releaseRefusals((await cluster.read()).view.members);
   if (!onlyWaits) {
     const commits =
       relation?.kind === 'diverged' && !drill
@@ -89,7 +96,7 @@ export async function rejoinSite(given: Sites, options: RejoinOptions): Promise<
       // At a site that follows already, a returning member is rewound whatever this command does.
       ...(own.following || options.ignoreAbsent ? [] : absenceRefusals(members)),
       ...(clones ? await missingVersions(cluster, snapshot, source) : []),
-      ...(clones ? await outdated() : []),
+      ...(clones ? releaseRefusals(snapshot.view.members) : []),
     ]);
   }
   if (options.dryRun) return terminal.say('This was a dry run; nothing was changed.');
@@ -97,25 +104,76 @@ export async function rejoinSite(given: Sites, options: RejoinOptions): Promise<
     await confirmName(session, `Let ${scope} follow ${status.name}?`);
     await refuseUnplannedLoss(sites, drill ? null : members);
   }
-  if (own.role === 'drill') await stopDrill(sites, options.timeout);
-  const section = followingSection(site.other, machine.ports.postgres);
-  // The start times of the servers that a clone is to replace. The set stays empty unless a clone is ordered.
-  const former = new Set<string | undefined>();
-  const clone = async (): Promise<void> => {
-    // Check the primary site again. If it was lost meanwhile, this site has the only copy of the data.
-    if (primaryToFollow(await exchange(sites)).system !== source.system)
-      throw new CtlError(`${status.name} has changed its data meanwhile; run the command again`);
-    refuseProblems(terminal, await outdated());
-    for (const [, live] of await statesOf(sites))
-      if (typeof live !== 'string') former.add(live.postmaster_start_time);
-    await requestCopy(cluster, source, options.deleteFirst);
+  const { replaced } = await carryOut(sites, course, source, options);
+  await reportEnd(sites, replaced !== null);
+}
+
+/** @returns the course at its end */
+async function carryOut(
+  sites: Sites,
+  planned: Course,
+  source: Source,
+  options: RejoinOptions,
+): Promise<Course> {
+  let course = planned;
+  for (;;) {
+    const step = await awaitStep(sites, course, options.timeout);
+    if (step.kind === 'stop') throw new CtlError(step.why);
+    if (step.kind !== 'act') return course;
+    if (step.why !== undefined) sites.session.terminal.say(step.why);
+    if (step.action === 'stop-drill') await stopSite(sites, 'rejoin-site');
+    else if (step.action === 'follow') await follow(sites);
+    else course = { ...course, replaced: await orderClone(sites, source, options.deleteFirst) };
+    course = { ...course, actions: course.actions.slice(1) };
+  }
+}
+
+/** Observes until the next step is not a wait. */
+async function awaitStep(sites: Sites, course: Course, timeout: number): Promise<RejoinStep> {
+  const failures = new JobFailures();
+  const last: { step: RejoinStep } = { step: { kind: 'done' } };
+  const check = async (): Promise<Awaited> => {
+    last.step = nextStep(await observe(sites, course, failures), course);
+    return last.step.kind === 'wait' ? last.step.awaited : null;
   };
-  if (clones) await clone();
-  if (!own.following) await follow(sites, section);
-  // A failed rewind is followed by a clone only if the plan has announced that, because a clone replaces the data.
-  const mayClone = !onlyWaits && (relation?.kind !== 'follows' || drill === true);
-  await awaitStreaming(sites, former, mayClone ? clone : null, options.timeout);
-  await reportEnd(sites, former.size > 0);
+  await waitFor(sites.session.terminal, check, timeout);
+  return last.step;
+}
+
+async function observe(sites: Sites, course: Course, failures: JobFailures): Promise<RejoinFacts> {
+  if (course.actions.length > 0) {
+    const { members } = (await sites.cluster.read()).view;
+    return { primary: members.find(({ role }) => role === 'primary')?.name };
+  }
+  const awaited = awaitedMember(await statesOf(sites), course);
+  const failure = isJobFailure(awaited) ? awaited : undefined;
+  const lastingFailure = failures.note(failure, sites.session.clock.now());
+  if (awaited !== null && lastingFailure === null) return { awaited };
+  const { status, own } = await exchange(sites);
+  const link = { why: status.why, leaderStreams: own.server?.streamsOn != null };
+  return { awaited, lastingFailure, link };
+}
+
+/**
+ * A clone replaces this site's data, so everything is checked again just before it is ordered. If the primary site was
+ * lost meanwhile, this site has the only copy. A daemon of a refused release might delete its data at once, before
+ * this site has a new copy.
+ * @returns the start times of the servers that the clone is to replace
+ */
+async function orderClone(
+  sites: Sites,
+  source: Source,
+  deleteFirst?: boolean,
+): Promise<Course['replaced']> {
+  const { session, cluster, site } = sites;
+  if (primaryToFollow(await exchange(sites)).system !== source.system)
+    throw new CtlError(`${site.other.scope} has changed its data meanwhile; run the command again`);
+  refuseProblems(session.terminal, releaseRefusals((await cluster.read()).view.members));
+  const states = await statesOf(sites);
+  await requestCopy(cluster, source, deleteFirst);
+  return states.flatMap(([, live]) =>
+    typeof live === 'string' ? [] : [live.postmaster_start_time],
+  );
 }
 
 function dumpCommand({ layout, ports, cluster, scope }: Cluster['machine']): string {
@@ -152,18 +210,8 @@ async function refuseUnplannedLoss(
   if (change !== null) throw new CtlError(change);
 }
 
-/** The drill's settings keep its WAL out of the archive, so they stay until its primary has shut down. */
-async function stopDrill(sites: Sites, timeout: number): Promise<void> {
-  await stopSite(sites, 'rejoin-site');
-  const check = async (): Promise<Awaited> => {
-    const { members } = (await sites.cluster.read()).view;
-    const primary = members.find(({ role }) => role === 'primary');
-    return primary ? `${primary.name} is shutting down` : null;
-  };
-  await waitFor(sites.session.terminal, check, timeout);
-}
-
-async function follow(sites: Sites, section: Tree): Promise<void> {
+async function follow(sites: Sites): Promise<void> {
+  const section = followingSection(sites.site.other, sites.cluster.machine.ports.postgres);
   const before = await sites.cluster.read();
   // Another run of this command was faster.
   if (roleAt(before) === 'standby') return;
@@ -173,36 +221,6 @@ async function follow(sites: Sites, section: Tree): Promise<void> {
     throw new CtlError(
       `this site still has a primary, or ${sites.site.other.scope} no longer answers as the primary site; run the command again`,
     );
-}
-
-/** @param clone is called if the leader's rewind keeps failing */
-async function awaitStreaming(
-  sites: Sites,
-  former: ReadonlySet<string | undefined>,
-  clone: (() => Promise<void>) | null,
-  timeout: number,
-): Promise<void> {
-  const { clock, terminal } = sites.session;
-  const failures = new JobFailures();
-  let refusal: string | undefined;
-  const check = async (): Promise<Awaited> => {
-    const awaited = await awaitedOf(sites, former);
-    const isFailure = typeof awaited === 'object' && awaited !== null && 'attempt' in awaited;
-    if (!isFailure || former.size > 0) return awaited;
-    const lasting = failures.note(awaited, clock.now());
-    if (lasting === null) return awaited.why;
-    const leaderStreams = (await exchange(sites)).own.server?.streamsOn != null;
-    if (leaderStreams || clone === null) {
-      const remedy = leaderStreams ? 'that member, run tenurectl reinit' : 'the site, add --clone';
-      refusal = `${lasting}. To clone ${remedy}`;
-      return null;
-    }
-    terminal.say(`Cloning instead, because ${lasting}`);
-    await clone();
-    return 'the members are preparing their clones';
-  };
-  await waitFor(terminal, check, timeout);
-  if (refusal !== undefined) throw new CtlError(refusal);
 }
 
 /**
@@ -267,28 +285,9 @@ async function requestCopy(cluster: Cluster, source: Source, deleteFirst?: boole
   );
 }
 
-async function statesOf({ session }: Sites): Promise<(readonly [string, State | string])[]> {
+async function statesOf({ session }: Sites): Promise<States> {
   const { members } = await session.store.read();
   return await Promise.all(
     members.map(async (one) => [one.name, await stateOf(session, one)] as const),
   );
-}
-
-/** @param former the start times of the servers whose data are to be deleted */
-async function awaitedOf(sites: Sites, former: ReadonlySet<string | undefined>): Promise<Awaited> {
-  const states = await statesOf(sites);
-  for (const [name, live] of states) {
-    const job = typeof live === 'string' ? null : live.tenure?.job;
-    if (job?.outcome === null)
-      return { busy: `the ${job.kind} of ${name} is running (${job.phase})` };
-  }
-  for (const [name, live] of states) {
-    if (typeof live === 'string') return `the daemon of ${name} does not answer (${live})`;
-    // A delayed standby streams only once it has replayed the WAL that it has.
-    const streams = live.replication_state === 'streaming' || live.tags?.nofailover === true;
-    if (live.state === 'running' && streams && !former.has(live.postmaster_start_time)) continue;
-    const why = live.role === 'uninitialized' ? 'its clone begins within a ttl' : live.tenure?.why;
-    return jobFailureOf(name, live) ?? `${name} does not stream yet: ${why}`;
-  }
-  return (await exchange(sites)).status.why;
 }

@@ -57,7 +57,9 @@ export class RecoveryWatch {
     return this.#requests > 0 || this.#stopping !== null;
   }
 
-  exchangeNotices({ recoveries }: z.infer<typeof noticesSchema>): Promise<z.infer<typeof noticesSchema>> {
+  exchangeNotices({
+    recoveries,
+  }: z.infer<typeof noticesSchema>): Promise<z.infer<typeof noticesSchema>> {
     return this.#answer(async (layout) => {
       if (recoveries.length > 0)
         void this.#stop(await exclusionAmong(await readMachine(layout), recoveries));

@@ -1,8 +1,8 @@
 /** The requests that tenure-machine answers. callers.ts says what each kind of caller must prove. */
 
-import { type DeepReadonly } from '../../protocol/parsed.ts';
 import type * as z from 'zod';
 import { runReportPart } from '../../postgres/exec/report-part.ts';
+import type { DeepReadonly } from '../../protocol/parsed.ts';
 import { ADOPTION, adoptionReport } from '../adoption/report.ts';
 import { inspectWayBack, WAY_BACK } from '../adoption/way-back.ts';
 import type { Cluster } from '../cluster.ts';
@@ -77,7 +77,10 @@ function route<Body, Answer>(
     readonly answer: z.ZodType<Answer>;
   },
   caller: Caller,
-  handle: (backend: Backend, body: Body) => NoInfer<DeepReadonly<Answer> | Promise<DeepReadonly<Answer>>>,
+  handle: (
+    backend: Backend,
+    body: Body,
+  ) => NoInfer<DeepReadonly<Answer> | Promise<DeepReadonly<Answer>>>,
 ): [string, Route] {
   const answer: Route['answer'] = async (backend, body) => {
     const { success, data } = request.body.safeParse(body);

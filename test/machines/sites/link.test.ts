@@ -134,7 +134,10 @@ describe('a standby site', () => {
 
   it('never claims that WAL which could not be read holds no commit', () => {
     const relation = { kind: 'diverged', why: '', own: [{ timeline: 1, from: 1, to: 2 }] } as const;
-    const commits = { known: true as const, value: { count: 0, times: [], ids: [], complete: false } };
+    const commits = {
+      known: true as const,
+      value: { count: 0, times: [], ids: [], complete: false },
+    };
     const lines = planLines({
       scope: 'a',
       other: 'b',
@@ -174,7 +177,12 @@ describe('a member of a site that rejoins', () => {
 
   it('ends the command if it has changed while the question was open', () => {
     const further = (to: number) =>
-      ({ name: 'db1', kind: 'further', wal: { timeline: 1, from: 1, to }, commits: { known: false, why: 'off' } }) as const;
+      ({
+        name: 'db1',
+        kind: 'further',
+        wal: { timeline: 1, from: 1, to },
+        commits: { known: false, why: 'off' },
+      }) as const;
     const off = { name: 'db1', kind: 'unknown', why: 'off' } as const;
     expect(changeSincePlan([further(5)], [further(5)])).toBeNull();
     expect(changeSincePlan([off], [])).toBeNull();
