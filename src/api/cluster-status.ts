@@ -25,7 +25,7 @@ export const STATUS_ROUTES: readonly Route[] = [
     kind: 'read',
     path: '/api/db/node',
     summary: "Show this member's part of the cluster status (read by daemons)",
-    // Older daemons send no login. After a health check they read /patroni; after a 401 they would report this member as down.
+    // A daemon whose login differs reads /patroni after a health check. After a 401 it would report this member as down.
     healthCheckIfRefused: true,
     handle: async ({ operator }) =>
       operator?.monitor ? reply(200, await operator.monitor.nodeReport()) : reply(501, NO_MONITOR),

@@ -3,7 +3,7 @@ import type { Role } from './http/login.ts';
 import type { Fields, Route } from './route.ts';
 
 export const ROUTE_ROLES: Readonly<Record<string, Role>> = {
-  // The leader race reads /patroni, as do Patroni and older daemons. The health checks have the same body.
+  // The leader race reads /patroni, as does Patroni. The health checks have the same body.
   'GET /patroni': 'anyone',
   'GET /liveness': 'anyone',
   'GET /readiness': 'anyone',

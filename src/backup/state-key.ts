@@ -8,7 +8,7 @@ import { type State, stateSchema } from './state.ts';
 const CALL = { timeoutMs: 10_000 };
 const MAX_CONFLICTS = 10;
 
-/** The second repository has a key of its own, which earlier releases leave alone. */
+/** The second repository has a key of its own. */
 export const backupKey = ({ backup }: Keys, repo: Repo): string =>
   repo === 1 ? backup : `${backup}-second`;
 

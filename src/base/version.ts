@@ -26,6 +26,7 @@ export const THIS_RELEASE = { version: TENURE_VERSION, oldestPeer: '0.6.0' } as 
 export const FLAGS_FOR_OLDEST_PEER = {
   member: { fast_forward: true, maintenance: true, failover_slots: true, site_roles: true },
   machine: { followsConfig: true, knowsSites: true, waits: true, takesCertificate: true },
+  upgradeCheck: { stopsSubscriptions: true },
 } as const;
 
 /** Why `own` does not work with `peer`, as a clause that follows the peer's name. Null: they work together. */

@@ -59,9 +59,7 @@ async function fetchKeys(members: MemberApi, urls: readonly string[]): Promise<P
     const body = fieldsOf<{ patroni: unknown }>(answer.text);
     const { data } = publicKeysSchema().safeParse(body);
     if (data !== undefined) return data;
-    failures.push(
-      body.patroni ? `${name} runs Patroni or an older Tenure` : refusalOf(name, answer),
-    );
+    failures.push(body.patroni ? `${name} runs Patroni` : refusalOf(name, answer));
   }
   throw new CtlError(`cannot read the cluster: ${failures.join('; ')}`);
 }

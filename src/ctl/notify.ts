@@ -51,7 +51,7 @@ async function testOn(
   const path = `${NOTIFICATIONS_PATH.slice(1)}/test`;
   const answer = await members.send(member, 'POST', path, ANSWER_MS).catch(messageOf);
   if (typeof answer === 'string') return answer;
-  if (lacksRoute(answer)) return 'it runs Patroni or an older Tenure, which sends no notifications';
+  if (lacksRoute(answer)) return 'it runs Patroni, which sends no notifications';
   const { data } = testReplySchema().safeParse(fieldsOf(answer.text));
   if (data === undefined) return refusalOf(member.name, answer);
   return data.results.length > 0 ? data.results : NOT_CONFIGURED;

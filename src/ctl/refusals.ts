@@ -37,7 +37,7 @@ export async function sendToAny(
     const { name } = member;
     const answer = await members.send(member, method, path, ANSWER_MS, body).catch(messageOf);
     if (typeof answer === 'string') failures.push(`${name}: ${answer}`);
-    else if (lacksRoute(answer)) failures.push(`${name} runs Patroni or an older Tenure`);
+    else if (lacksRoute(answer)) failures.push(`${name} runs Patroni`);
     else if (answer.status === 503) failures.push(refusalOf(name, answer));
     else return { name, answer, repeated };
     repeated ||=

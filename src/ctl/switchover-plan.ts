@@ -58,7 +58,5 @@ async function planOf(
     return body as SwitchoverPlan;
   if (body.patroni === undefined)
     throw failure(`answered ${status}: ${body.message ?? text.slice(0, 200)}`);
-  throw failure(
-    `runs ${body.tenure ? 'an older Tenure' : 'Patroni'}, which does not support --dry-run`,
-  );
+  throw failure('runs Patroni, which does not support --dry-run');
 }

@@ -2,17 +2,13 @@
 import type { Known } from '../core/model/known.ts';
 import type { ClusterView, Member } from '../core/model/model.ts';
 import type { MemberFacts } from '../health/facts.ts';
-import {
-  describeDifference,
-  reportsAllSettings,
-  settingDifferences,
-} from '../health/setting-differences.ts';
+import { describeDifference, settingDifferences } from '../health/setting-differences.ts';
 import type { Session } from '../procedures/session.ts';
 import { askMember } from './doctor/gather.ts';
 
 interface Asked {
   readonly member: Member;
-  /** Its answer to the request before this one. Null: it runs Patroni or an older Tenure. */
+  /** Its answer to the request before this one. Null: it runs Patroni. */
   readonly inventory: Known<unknown> | null;
 }
 
@@ -39,18 +35,11 @@ export async function aboutSettings(
 /** A member that has just been silent is not asked again, because that would only delay the command. */
 async function factsOf(session: Session, { member, inventory }: Asked): Promise<MemberFacts> {
   if (inventory?.known) return await askMember(session, member);
-  const why = inventory?.why ?? 'it runs Patroni or an older Tenure';
+  const why = inventory?.why ?? 'it runs Patroni';
   return { name: member.name, diagnostics: { known: false, why } };
 }
 
 function aboutUncompared({ name, diagnostics }: MemberFacts): string[] {
-  const notCompared = (why: string): string[] => [
-    `the settings of ${name} were not compared (${why})`,
-  ];
-  if (!diagnostics.known) return notCompared(diagnostics.why);
-  const { settings } = diagnostics.value;
-  if (!settings.known) return notCompared(settings.why);
-  return reportsAllSettings(diagnostics.value)
-    ? []
-    : [`only some settings of ${name} were compared, because it runs an older Tenure`];
+  const settings = diagnostics.known ? diagnostics.value.settings : diagnostics;
+  return settings.known ? [] : [`the settings of ${name} were not compared (${settings.why})`];
 }

@@ -6,7 +6,7 @@ import { mayLead } from '../core/election/candidacy.ts';
 import type { Known } from '../core/model/known.ts';
 import type { ClusterView, Member } from '../core/model/model.ts';
 import { memberNamed } from '../core/situation.ts';
-import { ANSWER_MS, fieldsOf, lacksRoute, refusalOf } from '../peers/member-status.ts';
+import { ANSWER_MS, fieldsOf, refusalOf } from '../peers/member-status.ts';
 import type { Session } from '../procedures/session.ts';
 import {
   collationWarning,
@@ -31,7 +31,7 @@ export interface Warnings {
 
 interface Report {
   readonly member: Member;
-  /** Null: it runs Patroni or an older Tenure. */
+  /** Null: it runs Patroni. */
   readonly inventory: Known<Inventory> | null;
 }
 
@@ -80,15 +80,13 @@ export async function switchoverWarnings(
 }
 
 async function reportOf({ members }: Session, member: Member): Promise<Report> {
-  if (member.tenure?.missing === undefined) return { member, inventory: null };
+  if (member.tenure === null) return { member, inventory: null };
   const unknown = (why: string): Report => ({ member, inventory: { known: false, why } });
   const answer = await members.send(member, 'GET', 'api/db/inventory', ANSWER_MS).catch(messageOf);
   if (typeof answer === 'string') return unknown(`${member.name} does not answer: ${answer}`);
   const { data } = inventorySchema().safeParse(fieldsOf(answer.text));
   if (data !== undefined) return { member, inventory: { known: true, value: data } };
-  return lacksRoute(answer)
-    ? { member, inventory: null }
-    : unknown(refusalOf(member.name, answer).trim());
+  return unknown(refusalOf(member.name, answer).trim());
 }
 
 function aboutSoftware({ member, inventory }: Report): string[] {

@@ -203,11 +203,6 @@ async function carryOut(session: Session, view: ClusterView, wish: Wish): Promis
     return await throughStore(session, view, wish, why);
   }
   const reason = why === '' ? '' : `: ${why}`;
-  // Older daemons answer 200 for a candidate that only has the leader key.
-  if (status === 200 && why.includes('takes no writes yet')) {
-    terminal.say(`${titled(action)} status unknown${reason}`);
-    return 'otherwise';
-  }
   if (status === 200 || status === 202) {
     terminal.say(`${timestamp(clock.wall())} ${text}${reason}`);
     return text.includes(' instead of ') ? 'otherwise' : 'done';

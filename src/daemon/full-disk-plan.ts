@@ -66,7 +66,7 @@ export function successor(disks: readonly DiskReserve[], cluster: ClusterStatus)
   if (slots.some(({ retainedBytes }) => (retainedBytes ?? 0) > spread(full))) return null;
   const hasRoom = (member: MemberStatus): boolean => {
     const theirs = disksOf(member);
-    // An older daemon reports only the disk of its WAL.
+    // A member that reports no reserve is judged by the disk of its WAL.
     const free =
       theirs.length > 0
         ? theirs.map((one) => one.usableBytes)

@@ -63,8 +63,6 @@ export class GuardSupervisor implements Guard {
   readonly #failures = new WarnOnce((error, why: string) =>
     this.#options.log('error', `the guard ${why} and could not be replaced: ${error}`),
   );
-  /** True if the adopted guard runs replaced files, or is from the first release, which holds no directory open. */
-  #outdated = false;
 
   constructor(options: GuardSupervisorOptions) {
     this.#options = options;
@@ -84,14 +82,13 @@ export class GuardSupervisor implements Guard {
     const found = await this.#adopt();
     if (found === null) await this.#start();
     else log('info', `took over the guard process ${this.#link?.identity.pid} (${found.state})`);
-    if (this.#link !== null && found !== null && found.state !== 'fired')
-      this.#outdated ||= await within(
-        this.#options.clock,
-        DIRECTORY_MS,
-        'guard',
-        isReplaced(this.#link.identity),
-      ).catch(() => false);
-    if (this.#outdated)
+    const adopted = found !== null && found.state !== 'fired' ? this.#link : null;
+    const isOutdated =
+      adopted !== null &&
+      (await within(this.#options.clock, DIRECTORY_MS, 'guard', isReplaced(adopted.identity)).catch(
+        () => false,
+      ));
+    if (isOutdated)
       this.#replacing = this.#upgrade().finally(() => {
         this.#replacing = null;
       });
@@ -264,7 +261,7 @@ export class GuardSupervisor implements Guard {
     const { target, log } = this.#options;
     const former = this.#link;
     if (former === null) return;
-    const what = `guard process ${former.identity.pid} of an earlier release`;
+    const what = `the outdated guard process ${former.identity.pid}`;
     try {
       // The successor locks a new file of the same name.
       await rm(lockFile(target), { force: true });
@@ -318,16 +315,11 @@ export class GuardSupervisor implements Guard {
       return null;
     }
     const id = this.#nextId();
-    link.send(`${id}h holds`);
     link.send(`${id} ask`);
-    let holds = false;
     const until = clock.now() + ADOPT_MS;
     while (clock.now() < until && !isStopped(identity)) {
-      const answers = link.answers();
-      holds ||= answers.some((one) => one.id === `${id}h`);
-      const answer = answers.find((one) => one.id === id);
+      const answer = link.answers().find((one) => one.id === id);
       if (answer !== undefined) {
-        this.#outdated = !holds;
         this.#link = link;
         this.#lastCommandId = id;
         this.#confirmedId = id;

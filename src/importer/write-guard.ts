@@ -79,7 +79,7 @@ export async function removeGuard(connection: Connection, name: string): Promise
   await connection.query(`${endSessions(ended)}; DROP SCHEMA ${name} CASCADE`);
 }
 
-/** The tables without the trigger: those created since the cut-over, or all after an import by an earlier release. */
+/** The tables without the trigger: those created since the cut-over, or all if the cut-over installed none. */
 export function unguardedTables(source: Connection, name: string): Promise<string[]> {
   return quotedColumn(
     source,

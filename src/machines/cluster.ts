@@ -192,8 +192,8 @@ export class Cluster {
   }
 
   /**
-   * A machine of an earlier release founds etcd again when it loses its data. No machine may leave a cluster of several
-   * voters for that one. It is recognized by its member's id, which etcd derives from that release's fixed token.
+   * A machine whose etcd.yml has not been migrated founds etcd again when it loses its data. No machine may leave a cluster of several
+   * voters for that one. It is recognized by its member's id, which etcd derives from that file's fixed token.
    */
   #refuseSecondCluster({ kvs, members }: EtcdReading): void {
     const { scope, address } = this.machine;

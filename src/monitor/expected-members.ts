@@ -36,7 +36,7 @@ export function addressesOf(key: Member): ExpectedMember {
 }
 
 /**
- * The machines of `init` and `join` start the list, since one may have died under an earlier release. Later ones count
+ * The machines of `init` and `join` start the list, since one may have died before the list was kept. Later ones count
  * from their first member key, so that a join raises nothing. All machines use the same ports.
  */
 function registered(view: ClusterView, example: ExpectedMember | undefined): ExpectedMember[] {

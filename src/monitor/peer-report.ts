@@ -22,7 +22,7 @@ export type Peer = MemberIdentity &
 export async function fetchReport(peer: Peer): Promise<Report> {
   if (peer.tenure !== null) {
     const text = await get(peer, '/api/db/node', peer.credentials);
-    // An older daemon, or one that does not accept the login, answers with a health check, whose LSNs are up to loop_wait old.
+    // A daemon that does not accept the login answers with a health check, whose LSNs are up to loop_wait old.
     if ('monitor' in bodyFrom(peer, text)) return parseReport(peer, text);
   }
   return parseReport(peer, await get(peer, '/patroni'));

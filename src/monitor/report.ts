@@ -1,6 +1,6 @@
 /**
  * Reads a member's report: the body of `/patroni`, to which `/api/db/node` adds `monitor`. One format
- * thus covers Patroni, older daemons, and a daemon whose monitoring query failed.
+ * thus covers Patroni, and a daemon that refuses the login or whose monitoring query failed.
  */
 
 import { z } from 'zod';
@@ -143,7 +143,7 @@ export function parseReport(member: MemberIdentity, text: string): Report {
 
 function withoutMonitor({ tenure, xlog, state }: Body): MonitorFields {
   const { rule, why } = tenure ?? {};
-  const daemon = tenure ? 'this version of Tenure' : 'Patroni';
+  const daemon = tenure ? 'without a login, its daemon' : 'Patroni';
   return {
     ageMs: 0,
     statistics: null,

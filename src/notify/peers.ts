@@ -15,7 +15,7 @@ const peerStateSchema = z.object({
   name: z.string(),
   /** The member with the highest rank announces the findings. */
   rank: z.number(),
-  /** The members that did not answer it in its last round of checks. 0.6.0 omits it. */
+  /** The members that did not answer it in its last round of checks. Absent: unknown. */
   silent: z.array(z.string()).optional(),
   receivers: z.array(z.string()),
   /** The receivers whose last attempt failed. */
@@ -24,7 +24,7 @@ const peerStateSchema = z.object({
 });
 
 export type PeerState = z.infer<typeof peerStateSchema>;
-/** `inactive`: it has no notifications, or runs an earlier release. */
+/** `inactive`: it has no notifications, or runs Patroni. */
 export type PeerAnswer = PeerState | 'inactive' | 'unreachable';
 
 export async function askPeer(

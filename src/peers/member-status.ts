@@ -78,7 +78,7 @@ export async function stateOf(
   }
 }
 
-/** Null: no answer, or the health check with which Patroni and older daemons answer this path. */
+/** Null: no answer, or the health check with which Patroni answers this path. */
 export async function clusterStatusOf(
   { members, scope }: { readonly members: MemberApi; readonly scope: string },
   member: MemberAddress,
@@ -104,7 +104,7 @@ export function refusalOf(member: string, { status, text }: Answer): string {
   return `${member} answered ${status}: ${message}${hint}`;
 }
 
-/** Patroni and older daemons answer an unknown write with 501, and an unknown read with a health check. */
+/** Patroni and Tenure answer an unknown write with 501, and an unknown read with a health check. */
 export function lacksRoute({ status, text }: Answer): boolean {
   return status === 501 || 'patroni' in fieldsOf(text);
 }

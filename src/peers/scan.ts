@@ -29,6 +29,7 @@ export async function* scanMembers(
 }
 
 function resultOf({ name }: MemberAddress, answer: Answer): ScanResult | string {
-  if (lacksRoute(answer)) return 'it runs Patroni or an older Tenure, which cannot scan';
+  if (lacksRoute(answer))
+    return 'it cannot scan, because it runs Patroni or has not been updated yet';
   return scanResultSchema().safeParse(fieldsOf(answer.text)).data ?? refusalOf(name, answer);
 }

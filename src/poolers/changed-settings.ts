@@ -6,7 +6,7 @@ import type { PgBouncer } from './pgbouncer.ts';
 export interface OriginalSettings {
   /** It is 0 during the pause, because it starts logins even in a paused database. */
   readonly minPoolSize: number;
-  /** It may be 0 for a moment after RESUME. Markers of earlier releases lack it. */
+  /** It may be 0 for a moment after RESUME. Absent: the stored marker does not have it. */
   readonly loginRetrySeconds?: number | undefined;
 }
 

@@ -139,7 +139,7 @@ export class Markers {
     return [...this.#readOnly].map((key) => key.slice(this.#readOnlyPrefix.length));
   }
 
-  /** Earlier releases ignore the value, because it is no {@link Marker}. */
+  /** The value is no {@link Marker}, so nobody takes it for a pause. */
   async markReadOnly(address: string): Promise<void> {
     await this.#transact([], { put: this.#readOnlyPrefix + address, value: '{}' });
   }

@@ -6,7 +6,7 @@ export interface SwitchoverPlan {
   readonly candidate: string | null;
   /** What would happen, or why the switchover would be refused. */
   readonly reason: string;
-  /** What the switchover would cost: missing software and unlogged tables. Absent: nothing, or an earlier release. */
+  /** What the switchover would cost: missing software and unlogged tables. Absent: nothing. */
   readonly warnings?: readonly string[] | undefined;
   readonly members: readonly {
     readonly name: string;

@@ -36,8 +36,8 @@ const replication = () =>
   z.object({
     logicalSlots: z.array(z.string()),
     subscriptions: z.array(z.string()),
-    /** Those without a reader at present. Earlier releases do not list them. */
-    idlePhysicalSlots: z.array(z.string()).optional(),
+    /** Those without a reader at present. */
+    idlePhysicalSlots: z.array(z.string()),
     /** The application names of its WAL readers, except for those of `logicalSlots`. */
     readers: z.array(z.string()),
   });
@@ -47,9 +47,7 @@ export const upgradeCheckSchema = () =>
     problems: z.array(z.string()),
     /** The system identifier of the kept data of that version. */
     kept: z.string().nullable(),
-    /** This daemon keeps subscriptions from running during pg_upgrade and after a rollback. Absent: an earlier release. */
-    stopsSubscriptions: z.boolean().optional(),
-    /** For a rollback. Absent: PostgreSQL does not answer, or the daemon is older. */
+    /** For a rollback. Absent: PostgreSQL does not answer. */
     replication: replication().optional(),
     /** Null: not collected, for a rollback or after a problem. */
     server: z
@@ -57,20 +55,20 @@ export const upgradeCheckSchema = () =>
         version: z.int(),
         /** The size of all databases. */
         bytes: z.number(),
-        /** What pg_upgrade dumps and restores. Earlier releases do not count it. */
-        schema: z.object({ databases: z.int(), tables: z.int() }).optional(),
+        /** What pg_upgrade dumps and restores. */
+        schema: z.object({ databases: z.int(), tables: z.int() }),
         /** Why this member could not be cloned while it keeps its old data. */
         obstacleToKeeping: z.string().nullable(),
-        /** Why a standby could not be upgraded by hard links. Absent: an earlier release, which has no part in that. */
-        obstacleToLinking: z.string().nullable().optional(),
+        /** Why a standby could not be upgraded by hard links. */
+        obstacleToLinking: z.string().nullable(),
         ...replication().shape,
         /** `database: extension`, where the new version has another default version. */
         outdatedExtensions: z.array(z.string()),
-        /** On the primary, the collations whose version changes. Earlier releases do not check them. */
-        collations: z.array(collation()).optional(),
-        /** On the primary. Earlier releases do not check this. */
-        outdated: z.array(outdated()).optional(),
-        /** On a primary whose logical slots and subscriptions can be carried over. Earlier releases carry no slot over. */
+        /** On the primary, the collations whose version changes. */
+        collations: z.array(collation()),
+        /** On the primary. */
+        outdated: z.array(outdated()),
+        /** On a primary whose logical slots and subscriptions can be carried over. */
         carried: z
           .object({
             /** The slots that have changes left, and no consumer. */

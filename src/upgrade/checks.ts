@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { messageOf } from '../base/errors.ts';
 import { exists, readIfThere } from '../base/files.ts';
 import { NEWEST_VERSION } from '../base/program-versions.ts';
+import { FLAGS_FOR_OLDEST_PEER } from '../base/version.ts';
 import { readSetting, settingLine } from '../postgres/conf/conftext.ts';
 import { findRejectedSettings } from '../postgres/conf/invalid-settings.ts';
 import type { Parts } from '../postgres/parts.ts';
@@ -54,7 +55,7 @@ export async function checkMember(
 ): Promise<UpgradeCheck> {
   try {
     const check = await (request.rollback ? checkRollback : checkUpgrade)(context, request);
-    return { ...check, stopsSubscriptions: true };
+    return { ...check, ...FLAGS_FOR_OLDEST_PEER.upgradeCheck };
   } catch (error) {
     return { problems: [messageOf(error)], kept: null, server: null };
   }

@@ -4,7 +4,6 @@ import { Scene } from './scene.ts';
 
 it.each([
   ['runs Patroni, which does not support --dry-run', { status: 503, text: '{"patroni": {}}' }],
-  ['runs an older Tenure', { status: 503, text: '{"patroni": {}, "tenure": {}}' }],
   ['answered 503: no etcd', { status: 503, text: '{"message": "no etcd"}' }],
   ['answered 502: Bad Gateway', { status: 502, text: 'Bad Gateway' }],
   ['does not answer: refused', new Error('refused')],

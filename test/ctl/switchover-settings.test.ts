@@ -14,7 +14,7 @@ const SERIALIZABLE = known({
 async function warnings(ofN2: Partial<Diagnostics> | Error): Promise<readonly string[]> {
   const scene = await Scene.of();
   for (const name of ['n1', 'n2'])
-    await scene.change(`members/${name}`, { tenure: { version: '0.5.0', missing: [] } });
+    await scene.change(`members/${name}`, { tenure: { version: '1', missing: [] } });
   scene.reply = (name, request) => {
     if (request === 'GET api/db/inventory') return { text: JSON.stringify(INVENTORY) };
     const own = name === 'n1' ? { settings: SERIALIZABLE } : ofN2;
@@ -33,11 +33,6 @@ it.each<[string, Partial<Diagnostics> | Error, string[]]>([
     ["Warning: default_transaction_isolation is at its default on n2 and 'serializable' on n1."],
   ],
   ['has it too', { settings: SERIALIZABLE }, []],
-  [
-    'runs an earlier release',
-    { unreportedSettings: undefined },
-    ['Warning: only some settings of n2 were compared, because it runs an older Tenure.'],
-  ],
   [
     'does not answer',
     new Error('refused'),

@@ -94,7 +94,6 @@ describe('a switchover', () => {
   it.each([
     { text: 'Switched over to "n2" instead of "n3"' },
     { status: 503, text: 'Switchover status unknown' },
-    { why: 'n3 has the leader key, but is not promoted and takes no writes yet' },
     { status: 503, text: 'Switchover failed', why: 'n3 has not caught up' },
     new Error('connect ECONNREFUSED'),
   ])('that ends with %o is exit code 1', async (reply) => {

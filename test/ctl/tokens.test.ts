@@ -20,7 +20,7 @@ it('creates a token past a leader that runs Patroni, and warns about that member
   };
   expect(await scene.said('token', 'create', 'ci', '--role', 'viewer')).toBe('the-secret\n');
   expect(scene.person.warnings).toEqual([
-    'Warning: n1 may not accept the token: it runs Patroni or an older Tenure',
+    'Warning: n1 may not accept the token: it runs Patroni',
     'Created token "ci" with the role viewer. It cannot be shown again.',
   ]);
 });

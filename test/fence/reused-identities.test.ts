@@ -1,4 +1,5 @@
 /** Inodes, pids and start times are reused: nothing is signalled on their account alone. */
+
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import {
@@ -23,6 +24,7 @@ import {
   signalProcess,
 } from '../../src/base/proc.ts';
 import { RecordFile } from '../../src/base/record-file.ts';
+import { isNewerThan } from '../../src/base/replaced-files.ts';
 import { replacePreviousDaemon } from '../../src/daemon/previous-daemon.ts';
 import { GuardLink } from '../../src/fence/guard-link.ts';
 import { findGuards } from '../../src/fence/guard-start.ts';
@@ -33,6 +35,8 @@ import { killLeftoverTools } from '../../src/postgres/process/wait-for-exit.ts';
 import { NodeStateFile } from '../../src/state/node-state.ts';
 import { waitFor } from '../support/lab/wait.ts';
 import { DEADLINE_MS, GuardScene } from './guard-scene.ts';
+
+vi.mock('../../src/base/replaced-files.ts', { spy: true });
 
 vi.setConfig({ testTimeout: 60_000 });
 
@@ -75,11 +79,10 @@ it('a guard that is armed after the data directory was deleted still kills its s
   await scene.gone([server]);
 });
 
-it('a guard of the first release is replaced, and its deadline stays', async () => {
+it('a guard that runs a replaced file is replaced, and its deadline stays', async () => {
   const { ward, clock } = scene;
-  const program = join(scene.folder, 'tenure-guard');
-  const source = readFileSync(join(import.meta.dirname, '../../bin/tenure-guard'), 'utf8');
-  writeFileSync(program, source.replace('|holds', ''));
+  const program = join(import.meta.dirname, '../../bin/tenure-guard');
+  vi.mocked(isNewerThan).mockResolvedValueOnce(true);
   const args = [program, join(ward.stateDir, 'guard.lock'), ward.dataDir, 'postgres'];
   const child = spawn('perl', args, { cwd: ward.stateDir });
   await once(child.stdout, 'data');

@@ -2,7 +2,7 @@
  * Restarts or reinitializes a named member for the dashboard, which can only call the daemon that served it.
  *
  * The request goes to the same path on the member, not to `/restart`. The member then checks its own name and the
- * caller's address, and one that cannot (Patroni, an older Tenure) answers 501.
+ * caller's address, and Patroni, which cannot, answers 501.
  */
 import type { IncomingMessage } from 'node:http';
 import { messageOf } from '../../base/errors.ts';
@@ -86,7 +86,7 @@ async function forward(
   try {
     const answer = await exchange({ url, tls, sent, signal }, ANSWER_MS, relayed);
     if (answer.status !== 501) return answer;
-    return reply(501, `${name} runs Patroni or an older Tenure; use tenurectl to ${action} it`);
+    return reply(501, `${name} runs Patroni; use tenurectl to ${action} it`);
   } catch (error) {
     const cause = signal.aborted ? 'the caller disconnected' : messageOf(error);
     return reply(502, `no answer from ${name}, so the outcome is unknown: ${cause}`);

@@ -93,7 +93,7 @@ const repository = () =>
     description: 'A directory that all members mount, or a place in object storage.',
   });
 
-/** A key of its own, because earlier releases reject a section that has repo2 among its options. */
+/** The second repository has a key of its own, so `options` has no repo2. */
 const secondSchema = z.looseObject(
   {
     repository: repository(),

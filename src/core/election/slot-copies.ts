@@ -4,9 +4,9 @@ import { memberNamed } from '../situation.ts';
 import { mayLead } from './candidacy.ts';
 
 /**
- * A member reads its own number from its member key too, so that all members arrive at the same order. Patroni and
- * earlier releases rank without slots, and could wait for a member that waits for them. While one of them is a
- * candidate, every member therefore counts 0.
+ * A member reads its own number from its member key too, so that all members arrive at the same order. Patroni ranks
+ * without slots, and could wait for a member that waits for it. While a candidate publishes no slots,
+ * every member therefore counts 0.
  */
 export function slotCopiesOf(name: string, cluster: ClusterView): number {
   const { members, leader, status } = cluster;

@@ -78,7 +78,7 @@ function peerLogins(
   return isNew ? { worked: last.worked + 1, countedAt: now } : last;
 }
 
-/** Patroni and earlier releases report no login, so theirs are never known to work (rule S4). */
+/** Patroni reports no login, so its logins are never known to work (rule S4). */
 function hasWorkingCandidate(observation: Observation, { peers: counted }: WorkingLogins): boolean {
   const { cluster, name: own, settings, peers } = observation;
   const { brokenLogins } = observation.postgres;

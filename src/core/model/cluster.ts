@@ -67,7 +67,7 @@ export interface MemberRecord {
   readonly pause: boolean;
   /** Null for members that run Patroni. */
   readonly tenure: TenureRecord | null;
-  /** Stored as `tenure.archive`; absent where archiving is off, and for Patroni and older daemons. */
+  /** Stored as `tenure.archive`; absent where archiving is off, and for Patroni. */
   readonly archive?: ArchiveReport;
 }
 
@@ -148,7 +148,7 @@ export interface FailoverRequest {
   readonly candidate: string | null;
   /** An ISO 8601 timestamp; null for an immediate request. */
   readonly scheduledAt: string | null;
-  /** For the failover history. Patroni and older releases omit it. */
+  /** For the failover history. Patroni omits it. */
   readonly requestedBy?: string;
   readonly modRevision: number;
 }
@@ -169,7 +169,7 @@ export interface LogicalStatus {
   readonly consumerSlots?: readonly string[];
   /** The slots outside `slots` that an earlier primary had and this one lacks. Absent: none. */
   readonly lost?: readonly string[];
-  /** `SlotFacts.definition` of the slots that the standbys copy, by slot name. Absent: none, or an earlier release. */
+  /** `SlotFacts.definition` of the slots that the standbys copy, by slot name. Absent: none. */
   readonly definitions?: Readonly<Record<string, string>>;
 }
 
@@ -203,11 +203,11 @@ export interface TimelineReservations {
 export interface Elected {
   readonly name: string;
   readonly leaseId: string;
-  /** The winner's REST address, in case its member key is gone too. Older daemons omit it. */
+  /** The winner's REST address, in case its member key is gone too. Absent: unknown. */
   readonly apiUrl?: string;
-  /** The address of the winner's PostgreSQL, which can outlive its keys in a pause. Older daemons omit it. */
+  /** The address of the winner's PostgreSQL, which can outlive its keys in a pause. Absent: unknown. */
   readonly connUrl?: string;
-  /** The TTL that the lease was granted with. Older daemons omit it. */
+  /** The TTL that the lease was granted with. Absent: unknown. */
   readonly ttlMs?: number;
   readonly modRevision: number;
 }
@@ -219,7 +219,7 @@ export interface Handover {
   readonly floorLsn: number | null;
   readonly timeline: number | null;
   readonly candidate: string | null;
-  /** Absent: an older daemon released the key. */
+  /** Absent: unknown. */
   readonly note?: ReleaseNote | undefined;
   readonly modRevision: number;
 }
@@ -324,7 +324,7 @@ export interface ClusterView {
   readonly otherSite?: {
     readonly scope: string;
     readonly copy?: SiteCopy;
-    /** Absent while every tenure-machine runs release 0.5.0. */
+    /** Absent until tenure-machine has recorded them. */
     readonly timelines?: SiteTimelines;
   };
   /** Absent: the cluster was not adopted from another daemon. */

@@ -29,7 +29,7 @@ export interface Collations {
  */
 export const VERSION_MARKS = { unfinished: ' (reindex unfinished)', pending: ' (reindex pending)' };
 
-/** An item of `tenure.missing`. In that list, a daemon of 0.5.0 also counts it against the member. */
+/** An item of `tenure.missing`. */
 export const PRIMARY_COLLATIONS = "the primary's collation versions";
 
 /** Whether the member has published that it sorts text differently. */

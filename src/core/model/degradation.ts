@@ -43,7 +43,7 @@ export interface Pace {
   readonly starved?: BadPeriod & { readonly cpuWaitRatio: number };
 }
 
-/** What a member publishes about faults that leave it running. An earlier release publishes none of it. */
+/** What a member publishes about faults that leave it running. A member that publishes none is not known to be better. */
 export interface DegradationReport {
   readonly degradation?: DegradationCause;
   /** On the leader: its degradation came with the role, so it stays. */

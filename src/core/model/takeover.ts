@@ -28,7 +28,7 @@ export interface RecentTakeover {
   readonly timeline: number;
   /** The deposed leader. */
   readonly from: string;
-  /** Absent in the records of older daemons, which end only with their lease. */
+  /** Absent: the record ends only with its lease. */
   readonly expiry?: { readonly afterMs: number; readonly modRevision: number };
 }
 

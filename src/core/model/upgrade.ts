@@ -25,7 +25,7 @@ export interface Reindexing {
   readonly left: readonly string[];
   /** The partition bounds and constraints that use them. */
   readonly unverified: readonly string[];
-  /** The columns and materialized views that hold results of such functions. Earlier releases ignore functions. */
+  /** The columns and materialized views that hold results of such functions. */
   readonly outdated?: readonly string[] | undefined;
 }
 
@@ -48,7 +48,7 @@ export interface UpgradeRecord {
   readonly keeperWaits?: boolean | undefined;
   /** The other members, in the order in which they get the target's data. */
   readonly standbys: readonly string[];
-  /** Those that link their own files instead of being cloned. An earlier release drops this field and the next. */
+  /** Those that link their own files instead of being cloned. */
   readonly links?: readonly string[] | undefined;
   /** Why a member has left `links`. */
   readonly notLinked?: Readonly<Record<string, string>> | undefined;
@@ -60,7 +60,7 @@ export interface UpgradeRecord {
   readonly switchedAt?: string | undefined;
   /** `rebuilt`, or why the statistics were not. Absent: not finished. */
   readonly statistics?: string | undefined;
-  /** Set together with `statistics`, except by earlier releases. */
+  /** Set together with `statistics`. */
   readonly reindexing?: Reindexing | undefined;
   /** Why the upgrade failed. */
   readonly error?: string | undefined;

@@ -8,7 +8,7 @@ import { logicalTask } from './logical-slots.ts';
 
 const RULE = 'follow.copy-slots';
 const SOON_MS = 200;
-/** The interval between two standbys' turns, for earlier releases, which do not publish `slotCopy`. */
+/** The interval between two standbys' turns, in which the first one's `slotCopy` reaches the others. */
 const TURN_MS = 2000;
 /** How long a standby waits for another that is not streaming, ms. */
 const PATIENCE_MS = 60_000;

@@ -380,16 +380,7 @@ export function slotsStatus(observation: Observation): SlotsStatus {
     settings.logicalSlots?.some((slot) => slot.name === name),
   );
   const retainSlots = retainedSlots(observation);
-  // Tenure's first release reads only retain_slots to know which members an election waits for. While a member runs it,
-  // permanent slots are not told apart.
-  const mixed =
-    cluster.known &&
-    cluster.value.members.some(
-      ({ tenure }) => tenure !== null && tenure.standbyCluster === undefined,
-    );
-  const permanentSlots = retainSlots.filter(
-    (name) => !mixed && settings.permanentSlots.includes(name),
-  );
+  const permanentSlots = retainSlots.filter((name) => settings.permanentSlots.includes(name));
   const logical = logicalStatus(observation);
   return {
     slots: { ...Object.fromEntries(lost), ...publishedSlots(observation) },

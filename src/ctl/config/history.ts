@@ -119,7 +119,7 @@ function changeText(change: ListedChange): string {
   const lines = [
     `Revision ${revision}${current ? ' (current)' : ''}, ${source === 'read' ? 'at an unknown time before ' : ''}${time}`,
     author === null
-      ? 'By an unknown author, such as patronictl, etcdctl, an adoption or an older Tenure'
+      ? 'By an unknown author, such as patronictl, etcdctl or an adoption'
       : `By ${author.user} from ${author.from}, through ${author.via}`,
     ...difference,
     ...(note === null ? [] : [note]),

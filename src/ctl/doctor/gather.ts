@@ -21,7 +21,7 @@ const DIAGNOSTICS_MS = 7000;
 const REFUSALS: Readonly<Record<number, string>> = {
   401: 'its REST API requires a valid password; set ctl.authentication or ctl.token for tenurectl',
   403: 'its REST API denies access; run tenurectl from an address in restapi.allowlist, with ctl.certfile if client certificates are required',
-  501: 'it runs Patroni or an older Tenure, which report no diagnostics',
+  501: 'it runs Patroni, which reports no diagnostics',
 };
 
 const unknown = (why: string): Known<never> => ({ known: false, why });

@@ -17,7 +17,7 @@ const MIN_DELAY_MS = 2000;
 const MAX_DELAY_MS = 24 * 86_400_000;
 
 export function nameFrom(option: string, text: string): string {
-  // Only an adopted cluster has other names, which a machine of an earlier release could not read.
+  // Only an adopted cluster has other names.
   if (/^[A-Za-z][\w-]{0,62}$/.test(text)) return text;
   throw invalid(option, text, 'a letter, followed by up to 62 letters, digits, - and _');
 }

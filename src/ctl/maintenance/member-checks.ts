@@ -32,7 +32,7 @@ export async function askMembers<Check>(
   const ask = async (member: LiveMember): Promise<Check> => {
     const answer = await postAndWait(session, member, path, UNRESPONSIVE_MS, body).catch(messageOf);
     if (typeof answer === 'string') return failed(answer);
-    if (lacksRoute(answer)) return failed(`it runs Patroni or an older Tenure; ${remedy}`);
+    if (lacksRoute(answer)) return failed(`it runs Patroni; ${remedy}`);
     return schema.safeParse(fieldsOf(answer.text)).data ?? failed(refusalOf('it', answer));
   };
   return new Map(

@@ -20,7 +20,7 @@ type Clients = NonNullable<Statistics['clients']>;
 
 export interface Reads {
   readonly name: string;
-  /** `unsupported`: Patroni or an older daemon, which also ignores `withoutReads`. */
+  /** `unsupported`: Patroni, which also ignores `withoutReads`, or a daemon that refuses the login. */
   readonly clients: Clients | 'unsupported' | { readonly unknown: string };
   /** Since this command began to watch the member. */
   readonly watchedMs: number;

@@ -143,8 +143,7 @@ function statesOn(
     const answer = await api.send(address, 'GET', PATH, ANSWER_MS).catch(messageOf);
     if (typeof answer === 'string') return { member, state: 'unknown', why: answer };
     if (own && answer.status === 401) return { member, state: 'rejects' };
-    if (lacksRoute(answer))
-      return { member, state: 'unsupported', why: 'it runs Patroni or an older Tenure' };
+    if (lacksRoute(answer)) return { member, state: 'unsupported', why: 'it runs Patroni' };
     const { data } = tokenListSchema().safeParse(fieldsOf(answer.text));
     if (data === undefined) return { member, state: 'unknown', why: refusalOf('it', answer) };
     return {

@@ -20,7 +20,6 @@ export interface LeaderWatchOptions {
 }
 
 const ROUNDS = 4;
-/** The REST server of an earlier release closes a connection that is idle for 2 s. */
 const LONGEST_ROUND_MS = 1000;
 /** The interval right after the leader's daemon or PostgreSQL has died, since the other may be about to. */
 const SHORTEST_ROUND_MS = 5;

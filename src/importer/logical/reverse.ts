@@ -31,7 +31,7 @@ export interface ReverseRecord {
   readonly readOnly: string | null;
   /** Disabled, because the rows that they wrote in the target are replicated too. */
   readonly triggers: readonly Trigger[];
-  /** The OIDs of the source's own subscriptions, which are disabled. Earlier releases left them running. */
+  /** The OIDs of the source's own subscriptions, which are disabled. Absent: none was. */
   readonly subscriptions?: readonly string[];
   /** The `contentKey` of each relation that the import left out. */
   readonly excluded: readonly string[];

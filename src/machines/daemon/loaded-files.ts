@@ -6,7 +6,7 @@ import type { Layout } from '../layout.ts';
 import { readDocument, textAt } from '../settings.ts';
 import { daemonRecord, processesOf } from '../system/processes.ts';
 
-/** The settings that the running daemon has not loaded. `unknown`: it is starting, or of an earlier release. */
+/** The settings that the running daemon has not loaded. `unknown`: it is starting. */
 export async function unloadedSettings(layout: Layout): Promise<string[] | 'unknown'> {
   const running = processesOf(layout, 'tenure');
   if (running.length === 0) return [];

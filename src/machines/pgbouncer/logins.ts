@@ -121,7 +121,7 @@ export class PgBouncerLogins {
     this.#primary.close();
   }
 
-  /** On the primary. Restored data, or those of a rollback, may be from an earlier release. */
+  /** On the primary. Restored data, or those of a rollback, may have the function in every database. */
   async #maintainFunction(): Promise<void> {
     const { cluster, log } = this.#service;
     const sql = await localSql(this.#machine);

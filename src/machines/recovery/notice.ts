@@ -56,7 +56,7 @@ export interface Identity {
   readonly isHeld: boolean;
   /** The last recovery that this machine took part in, or joined after. */
   readonly recoveredAt: number | undefined;
-  /** When the machine's key was made, in epoch ms. An earlier release does not record `recoveredAt` when it joins. */
+  /** When the machine's key was made, in epoch ms. It stands in if machine.yml lacks `recoveredAt`. */
   readonly keyCreatedAt: number;
 }
 

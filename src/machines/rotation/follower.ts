@@ -205,7 +205,7 @@ export class RotationFollower {
     const { machine } = this.#context;
     const { layout, ports } = machine;
     const unloaded = await unloadedSettings(layout);
-    if (unloaded === 'unknown') return 'its daemon is starting or of an earlier release';
+    if (unloaded === 'unknown') return 'its daemon is starting';
     if (unloaded.length > 0) return `its daemon has not loaded ${unloaded.join(', ')}`;
     if (authority === undefined || authority.phase === 'open') return null;
     for (const port of [ports.postgres, ports.pgbouncer])

@@ -21,11 +21,7 @@ async function daemonObstacles({ layout, cluster }: Machine): Promise<string[]> 
         `the ${use} role in ${layout.tenure} is not ${role}; correct it, or cluster.roles in ${layout.machine}`,
       );
   const unloaded = await unloadedSettings(layout);
-  if (unloaded === 'unknown')
-    return [
-      ...obstacles,
-      'its daemon is starting or of an earlier release; after an upgrade, run tenurectl restart --rolling',
-    ];
+  if (unloaded === 'unknown') return [...obstacles, 'its daemon is starting'];
   // Certificates also differ for a moment at each renewal.
   for (const key of unloaded.filter((one) => one.endsWith('password')))
     obstacles.push(

@@ -1,6 +1,6 @@
 /**
  * Restarts one service of this machine without root: it ends the process in a way after which the unit's `Restart=`
- * starts it again. That includes the units of earlier releases, most of which have `Restart=on-failure`.
+ * starts it again. That includes a unit with `Restart=on-failure`.
  */
 import { clock } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';

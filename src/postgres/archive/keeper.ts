@@ -177,7 +177,7 @@ export class ArchiveKeeper {
       const mode = await this.#archiveMode(server);
       if (mode === 'off') return;
       const state = await this.#open(await this.#control());
-      // A former primary that runs Patroni or an older Tenure has not reported its timeline.
+      // A former primary that runs Patroni has not reported its timeline.
       const { entries } = await readHistory(this.#parts.places.wal, timeline);
       state.knowledge.learn({
         archived: entries.slice(-1).map((parent) => [parent.timeline, 0, 0]),

@@ -49,7 +49,7 @@ export function hookStatusFile(stateDir: string, setting: string): string {
   return join(stateDir, `${setting}.status`);
 }
 
-/** Also matches the wrapper of earlier releases, which PostgreSQL 13 keeps until its restart. */
+/** It matches only the part that never changes, because PostgreSQL 13 keeps a former wrapper until its restart. */
 export function isWrapper(commandLine: string): boolean {
   return /test -e '.*\/restore\.skip' && exit 1; /.test(commandLine);
 }

@@ -131,7 +131,7 @@ export class SpoolSender {
       knowledge.learn({ archived: [range] });
   }
 
-  /** The history of a promotion under Patroni or an older Tenure is nearly always archived, and may be refused for that. */
+  /** The history of a promotion under Patroni is nearly always archived, and may be refused for that. */
   async #isOldHistory(name: string): Promise<boolean> {
     const { parts, spool, knowledge, inherited } = this.#state;
     if (!isHistory(name) || !inherited.has(name) || knowledge.tracks(timelineOf(name)))

@@ -10,7 +10,7 @@ import type { Parts } from '../parts.ts';
 import type { ServerSettings } from '../postgres.ts';
 import type { Select } from './query.ts';
 
-/** These are reported with their defaults too, because checks read them and earlier releases compare only them. */
+/** These are reported with their defaults too, because checks read them. */
 const ALWAYS: readonly string[] = `
   max_connections max_wal_senders max_replication_slots max_worker_processes max_prepared_transactions
   max_locks_per_transaction track_commit_timestamp wal_level wal_log_hints data_checksums full_page_writes

@@ -338,8 +338,7 @@ export class LogicalSlotsWorker {
         await writeMark(this.#parts.places.dataDir, name, null);
         break;
       case 'create': {
-        // The `/status` key does not name a slot that was lost under an earlier release, or before etcd was
-        // emptied.
+        // The `/status` key does not name a slot that was lost under Patroni, or before etcd was emptied.
         const [holder] = await holdersOf(this.#parts, name, round.task.standbys ?? []);
         if (holder !== undefined)
           return await this.#carryOut(
@@ -374,7 +373,7 @@ export class LogicalSlotsWorker {
     if (local.version < HAS_FAILOVER_SLOTS) return false;
     const obstacle = task.createsFailover
       ? await syncObstacle(this.#parts, task.others ?? [])
-      : 'a member runs Patroni or an earlier release';
+      : 'a member runs Patroni or a refused release';
     if (obstacle !== null && !this.#problems.has(name))
       this.#parts.log(
         'warning',

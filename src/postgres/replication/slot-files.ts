@@ -17,8 +17,7 @@ export const MARK_SQL = `CASE WHEN slot_type = 'logical'
   THEN pg_read_file('pg_replslot/' || slot_name || '/${MARK_FILE}', 0, 16, true) END`;
 
 /**
- * An empty file that stands for `SlotFacts.listed`. That is not a kind of mark, because earlier releases drop any
- * marked slot on the primary that `slots` does not name.
+ * An empty file that stands for `SlotFacts.listed`. It is independent of the mark.
  */
 const LISTED_FILE = 'tenure.listed';
 

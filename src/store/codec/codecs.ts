@@ -22,8 +22,8 @@ import type { Report } from './problems.ts';
 export const NO_FAILOVER = '{}';
 
 /**
- * `/initialize` after a restore in place. Patroni and earlier releases cannot recognize abandoned data. They compare
- * the identifier as text, so the leading zero makes them refuse the cluster.
+ * `/initialize` after a restore in place. Patroni cannot recognize abandoned data. It compares
+ * the identifier as text, so the leading zero makes it refuse the cluster.
  */
 export const restoredInitialize = (systemIdentifier: string): string => `0${systemIdentifier}`;
 

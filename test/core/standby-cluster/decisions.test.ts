@@ -70,16 +70,14 @@ it('learns of the standby cluster from other members without /config, and forget
   expect(rememberRemote(learnt, look)).toBeUndefined();
 });
 
-it('refuses the section beside an older Tenure, but not beside Patroni', () => {
+it('refuses the section beside a refused release, but not beside Patroni', () => {
   const members = [
-    given.member('old'),
+    given.member('old', { tenure: { version: '0.1.0', incarnation: null, refusal: 'is too old' } }),
     given.member('patroni', { tenure: null }),
     given.member('new', { tenure: { version: '0.1.0', incarnation: null, standbyCluster: false } }),
   ];
   const section = { standby_cluster: { host: 'r8' } };
-  expect(demotionFaults({}, section, members)).toEqual([
-    expect.stringContaining('version on old does not'),
-  ]);
+  expect(demotionFaults({}, section, members)).toEqual([expect.stringContaining('old is too old')]);
   expect(demotionFaults({}, section, members.slice(1))).toEqual([]);
   expect(demotionFaults(section, { ...section, pause: true }, members)).toEqual([]);
 });

@@ -11,7 +11,7 @@ import { Scene } from '../scene.ts';
 import { diagnostics, endpoint, factsWith, known, UNKNOWN } from './facts.ts';
 
 it.each([
-  ['Patroni or an older Tenure', { status: 501 }, 0],
+  ['Patroni', { status: 501 }, 0],
   ['ctl.authentication', { status: 401 }, 1],
   ['restapi.allowlist', { status: 403 }, 1],
   ['cannot read its diagnostics', { text: '{"name": 1}' }, 0],

@@ -64,13 +64,6 @@ it.each([
   },
 );
 
-it('tenure exports its other files too', async () => {
-  const paths = ['package.json', 'package', 'bin/tenure', 'dist/cli.js', 'dist/agent'];
-  const script = `${JSON.stringify(paths)}.map((path) => require.resolve('tenure/' + path)).length`;
-  const { stdout } = await execa(NODE, ['-p', script], { cwd: application('tarball-local') });
-  expect(stdout).toBe('5');
-});
-
 it('tenure-client takes less than 1 MB together with pg, and installs nothing else', () => {
   const cwd = join(INSTALLS, 'client-alone/node_modules');
   const files = globSync('**', { cwd }).map((file) => statSync(join(cwd, file)));

@@ -17,7 +17,7 @@ export const recordSchema = z.object({
   commit: commitSchema.nullable(),
   replaysArchive: z.boolean(),
   isStandbyCluster: z.boolean(),
-  /** No database machine is lost, so no other place has more commits. Earlier releases omit it. */
+  /** No database machine is lost, so no other place has more commits. Absent: unknown. */
   holdsAll: z.boolean().optional(),
   /** The number of finished steps. */
   done: z.int(),

@@ -266,7 +266,7 @@ async function check(session: Session, facts: Facts, body: RestoreCheckRequest):
         path: 'api/db/restore/check',
         body,
         schema: restoreCheckSchema(),
-        remedy: 'install this release there first',
+        remedy: 'change it to Tenure first',
         failed: (problem) => ({ problems: [problem] }),
       },
     );

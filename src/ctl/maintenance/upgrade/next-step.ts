@@ -204,18 +204,12 @@ function* keeperLines(facts: Facts, goal: Goal, { keeper, former }: Upgrade): Ge
 }
 
 function* reindexingLines({ rollback, reindexing }: Upgrade): Generator<string> {
-  if (rollback) return;
-  if (reindexing === undefined) {
-    yield 'An older Tenure has recorded nothing about collations and text search; see docs/guide/major-upgrade.md.';
-    return;
-  }
+  if (rollback || reindexing === undefined) return;
   const { rebuilt, left, unverified, outdated } = reindexing;
   if (rebuilt > 0) yield `Indexes rebuilt for changed collations and functions: ${rebuilt}.`;
   if (left.length > 0) yield 'Unless you have done so, remove the cause and run these statements:';
   for (const line of left) yield `  ${line}`;
   if (unverified.length > 0) yield `Check that the rows still meet ${unverified.join(', ')}.`;
-  if (outdated === undefined)
-    yield 'An older Tenure has recorded nothing about text search; see docs/guide/major-upgrade.md.';
   if (outdated?.length)
     yield 'Searches may miss rows until you compute these values again (docs/guide/major-upgrade.md):';
   for (const line of outdated ?? []) yield `  ${line}`;

@@ -109,13 +109,11 @@ export function planUpgrade(facts: Facts, checks: Checks, request: Request): Upg
   const rank = ({ name, tags }: Facts['members'][number]): number =>
     (tags.nofailover ? 8 : 0) +
     (tags.replicatefrom || tags.nostream ? 4 : 0) +
-    (serverOf(name)?.obstacleToKeeping ? 2 : 0) +
-    // An earlier release is cloned in any case.
-    (serverOf(name)?.obstacleToLinking === undefined ? 0 : 1);
+    (serverOf(name)?.obstacleToKeeping ? 2 : 0);
   const keeper = others.toSorted((a, b) => rank(a) - rank(b))[0]?.name ?? null;
   const obstacle = serverOf(keeper ?? '')?.obstacleToKeeping ?? null;
   const whyCloned = (name: string): string | null =>
-    obstacleToLinking(primary, 'the primary') ?? obstacleToLinking(serverOf(name), 'it');
+    primary?.obstacleToLinking ?? serverOf(name)?.obstacleToLinking ?? null;
   const rest = others.map(({ name }) => name).filter((name) => name !== keeper);
   const links = rest.filter((name) => whyCloned(name) === null);
   const unlinked = rest.filter((name) => !links.includes(name));
@@ -127,7 +125,6 @@ export function planUpgrade(facts: Facts, checks: Checks, request: Request): Upg
     ...clusterProblems(facts),
     ...memberProblems(checks),
     ...replication.problems,
-    ...endangeredSubscriptions(checks.get(leader?.name ?? '')),
     ...(isStrict(facts) && obstacle !== null && rest.length === 0
       ? [
           `in strict mode no commit would succeed until --finish: ${keeper} cannot be cloned while it keeps the old data, because ${obstacle}`,
@@ -168,18 +165,6 @@ export function planUpgrade(facts: Facts, checks: Checks, request: Request): Upg
   return { record, lines, problems: [] };
 }
 
-const obstacleToLinking = (server: Server | null, who: string): string | null =>
-  server?.obstacleToLinking === undefined
-    ? `${who} runs an older Tenure`
-    : server.obstacleToLinking;
-
-/** pg_upgrade itself starts no subscription in a server of PostgreSQL 17 or later. */
-function* endangeredSubscriptions(primary: UpgradeCheck | undefined): Generator<string> {
-  if (!primary?.server || primary.stopsSubscriptions || primary.server.version >= 17) return;
-  for (const name of primary.server.subscriptions)
-    yield `the primary runs an older Tenure, which lets the subscription ${name} damage its tables during pg_upgrade; update Tenure there first`;
-}
-
 const lostSlot = (name: string): string =>
   `the logical slot ${name} cannot be kept, so you have to create it again and resynchronize its consumer`;
 
@@ -188,7 +173,7 @@ const unreadSlot = (name: string): string =>
 
 /** Standbys have slots and readers of their own. */
 function namesIn(reports: readonly Replication[], kind: keyof Replication): string[] {
-  return [...new Set(reports.flatMap((one) => one[kind] ?? []))];
+  return [...new Set(reports.flatMap((one) => one[kind]))];
 }
 
 function* lostReaders(
@@ -271,9 +256,7 @@ function steps(
         ]
       : []),
     'Rebuild the statistics in stages.',
-    ...([...(primary.collations ?? []), ...(primary.outdated ?? [])].some(
-      ({ indexes }) => indexes.length > 0,
-    )
+    ...([...primary.collations, ...primary.outdated].some(({ indexes }) => indexes.length > 0)
       ? [
           'Rebuild the indexes named below. Clients are refused until the unique ones are rebuilt, and queries do without the others, unless tenure.use_outdated_indexes is on.',
         ]
@@ -290,9 +273,7 @@ function steps(
 const megabytes = ({ bytes }: Pick<Server, 'bytes'>): number => Math.ceil(bytes / 1024 ** 2);
 
 function* collationLines({ collations }: Server): Generator<string> {
-  if (collations === undefined)
-    yield 'Warning: the primary runs an older Tenure, which does not check whether collations change.';
-  for (const change of collations ?? []) {
+  for (const change of collations) {
     const { database, name, recorded, target } = change;
     const what = name === null ? 'the default collation' : `the collation ${name}`;
     yield `In the database ${database}, ${what} changes from version ${recorded} to ${target}.`;
@@ -301,9 +282,7 @@ function* collationLines({ collations }: Server): Generator<string> {
 }
 
 function* outdatedLines({ outdated }: Server, version: number): Generator<string> {
-  if (outdated === undefined)
-    yield 'Warning: the primary runs an older Tenure, which does not rebuild the indexes of text search and other changed functions.';
-  for (const found of outdated ?? []) {
+  for (const found of outdated) {
     yield `In the database ${found.database}, text search or other text functions can give other results on PostgreSQL ${version}.`;
     yield* dependentLines(found);
     if (found.values.length > 0) yield `  Compute again afterwards: ${found.values.join(', ')}`;
@@ -320,7 +299,7 @@ const estimate = (seconds: number): string =>
   seconds < 120 ? `${Math.ceil(seconds)} s` : `${Math.ceil(seconds / 60)} min`;
 
 export function* outageLines({
-  schema: { databases, tables } = { databases: 0, tables: 0 },
+  schema: { databases, tables },
 }: Pick<Server, 'schema'>): Generator<string> {
   const seconds = databases * SECONDS_PER.database + tables * SECONDS_PER.table;
   if (seconds > LONG_OUTAGE_SECONDS)
@@ -339,8 +318,7 @@ function* consequences(
     return;
   }
   const seconds = CLONE_START_SECONDS + Math.ceil(megabytes(primary) / CLONE_MB_PER_SECOND);
-  const linking =
-    CLONE_START_SECONDS + (primary.schema?.databases ?? 0) * LINK_SECONDS_PER_DATABASE;
+  const linking = CLONE_START_SECONDS + primary.schema.databases * LINK_SECONDS_PER_DATABASE;
   const duration = links
     ? `until ${links[0]} is linked: about ${estimate(linking)}`
     : cloned.length > 0
@@ -448,21 +426,18 @@ export function planRollback(facts: Facts, checks: Checks): UpgradePlan {
         ]),
     ...(upgrade.rollback
       ? []
-      : [...rollbackRemarks(facts, checks, source)].map((text) => `Note: ${text}.`)),
+      : [...rollbackRemarks(facts, checks)].map((text) => `Note: ${text}.`)),
   ];
   return { record, lines, problems: [] };
 }
 
-function* rollbackRemarks(facts: Facts, checks: Checks, source: string): Generator<string> {
+function* rollbackRemarks(facts: Facts, checks: Checks): Generator<string> {
   const { view } = facts;
   const reports = [...checks.values()].flatMap(({ replication }) => replication ?? []);
   for (const name of new Set([...knownLogicalSlots(view), ...namesIn(reports, 'logicalSlots')]))
     yield lostSlot(name);
-  const disables = checks.get(source)?.stopsSubscriptions === true;
   for (const name of namesIn(reports, 'subscriptions'))
-    yield disables
-      ? `the subscription ${name} will be disabled, because its publisher does not resend what it has sent since the upgrade`
-      : `the subscription ${name} will resume without what it has received since the upgrade, because ${source} runs an older Tenure; update Tenure there first to have it disabled`;
+    yield `the subscription ${name} will be disabled, because its publisher does not resend what it has sent since the upgrade`;
   yield* lostReaders(facts, reports, 'rollback');
   if (checks.get(view.leader?.name ?? '')?.replication === undefined)
     yield 'no primary has listed its slots, subscriptions and replication clients; all of them lose their positions';

@@ -90,7 +90,7 @@ describe('the plan of a restore in place', () => {
 
   it.each<[string, Setup, string[]]>([
     ['n2, n3: /data needs at least 9 MB', { checks: { n2: NO_ROOM, n3: NO_ROOM } }, ['--end']],
-    ['n3: it runs Patroni or an older Tenure', { checks: { n3: 501 } }, ['--end']],
+    ['n3: it runs Patroni', { checks: { n3: 501 } }, ['--end']],
     ['n9 is not a running member', {}, ['--end', '--member', 'n9']],
     ['there is no restore to continue', {}, []],
     ['is still open', { record: { last: SWITCHED } }, ['--lsn', '0/1']],

@@ -9,7 +9,12 @@ import { SWITCHED } from './records.ts';
 const SERVER = {
   version: 15,
   bytes: 5000 * 1024 ** 2,
+  schema: { databases: 0, tables: 0 },
   obstacleToKeeping: null,
+  obstacleToLinking: 'it has tablespaces',
+  idlePhysicalSlots: [],
+  collations: [],
+  outdated: [],
   logicalSlots: [],
   subscriptions: [],
   readers: [],
@@ -18,7 +23,7 @@ const SERVER = {
   poolers: true,
 };
 
-const CHECK = { problems: [], kept: null, server: SERVER, stopsSubscriptions: true };
+const CHECK = { problems: [], kept: null, server: SERVER };
 
 async function sceneWith(
   checks: Record<string, object | number> = {},
@@ -65,18 +70,15 @@ describe('the plan of an upgrade', () => {
     expect(writes(scene)).toEqual([]);
   });
 
-  it('says which standby links, and lets one of an earlier release keep the old data', async () => {
+  it('says which standby links', async () => {
     const links = { server: { ...SERVER, obstacleToLinking: null } };
     const planWith = async (checks: Record<string, object>): Promise<string> => {
       const scene = await sceneWith(checks);
       expect(await upgrade(scene, '--to', '17', '--dry-run')).toBe('ok');
       return scene.person.output;
     };
-    expect(await planWith({ n1: links, n2: links })).toMatch(
-      /Upgrade n2 by hard links.*Clone n3 \(.*until n2 is linked: about 5 s.*n3 keeps/s,
-    );
-    expect(await planWith({ n2: links, n3: links })).toMatch(
-      /Clone n3, then n2.*n3 cannot use hard links, because the primary runs an older Tenure/s,
+    expect(await planWith({ n1: links, n2: links, n3: links })).toMatch(
+      /Upgrade n3 by hard links.*Clone n2 \(.*until n3 is linked: about 5 s.*n2 keeps/s,
     );
     const delayed = { server: { ...SERVER, obstacleToLinking: 'it delays its replay' } };
     expect(await planWith({ n1: links, n2: links, n3: delayed })).toMatch(
@@ -84,10 +86,10 @@ describe('the plan of an upgrade', () => {
     );
   });
 
-  it('points to the logical method beside Patroni or an older Tenure', async () => {
+  it('points to the logical method beside Patroni', async () => {
     const scene = await sceneWith({ n2: 501 });
     expect(await upgrade(scene, '--to', '17')).toMatch(
-      /^n2: it runs Patroni or an older Tenure; use the logical method/,
+      /^n2: it runs Patroni; use the logical method/,
     );
     expect(writes(scene)).toEqual([]);
   });
@@ -119,16 +121,6 @@ describe('the plan of an upgrade', () => {
     );
     expect(await upgrade(scene, '--to', '18', '--dry-run', '--abandon-logical-slots')).toBe('ok');
     expect(scene.person.output).toMatch(/slot feed cannot be kept.*\n.*orders continues/);
-  });
-
-  it('refuses a subscription whose tables an earlier release on the primary would damage', async () => {
-    const args = ['--to', '18', '--dry-run', '--abandon-logical-slots'];
-    const onVersion = async (version: number) => {
-      const server = { ...SERVER, version, subscriptions: ['orders'] };
-      return upgrade(await sceneWith({ n1: { server, stopsSubscriptions: undefined } }), ...args);
-    };
-    expect(await onVersion(16)).toMatch(/^the primary runs an older Tenure.*subscription orders/);
-    expect(await onVersion(17)).toBe('ok');
   });
 
   it('names every obstacle of the cluster', async () => {
@@ -185,20 +177,13 @@ describe('after the switch', () => {
       logicalSlots: ['feed'],
       subscriptions: ['orders'],
       readers: ['n2', 'site'],
+      idlePhysicalSlots: [],
     };
     const scene = await switched({}, { n1: { replication }, n3: { kept: '15' } });
     expect(await upgrade(scene, '--rollback', '--dry-run')).toBe('ok');
     expect(scene.person.output).toMatch(
       /logical slot feed.*\n.*subscription orders will be disabled.*\n.*client "site"/,
     );
-  });
-
-  it('does not promise that an earlier release on the keeper disables a subscription', async () => {
-    const replication = { logicalSlots: [], subscriptions: ['orders'], readers: [] };
-    const n3 = { kept: '15', stopsSubscriptions: undefined };
-    const scene = await switched({}, { n1: { replication }, n3 });
-    expect(await upgrade(scene, '--rollback', '--dry-run')).toBe('ok');
-    expect(scene.person.output).toMatch(/orders will resume without .* n3 runs an older Tenure/);
   });
 
   it('says that a rollback promotes a standby that is never elected', async () => {

@@ -6,5 +6,4 @@ it('announces the outage of a large schema, and only of that', () => {
     'Writes may stop for about 10 min, because pg_upgrade recreates 50000 tables in 500 databases.',
   ]);
   expect([...outageLines({ schema: { databases: 3, tables: 200 } })]).toEqual([]);
-  expect([...outageLines({})], 'an earlier release').toEqual([]);
 });

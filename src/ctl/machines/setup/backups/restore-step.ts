@@ -116,7 +116,7 @@ async function renewPoolerRole(
   return found.length > 0;
 }
 
-/** Earlier releases kept this choice in machine.yml, so the role is its only trace. */
+/** For a backup whose `/config` lacks this choice, the role is its only trace. */
 function withFormerPooler(dynamic: Tree, show: (line: string) => void): Tree {
   if (valueAt(dynamic, ['tenure', 'pgbouncer']) !== undefined) return dynamic;
   if (findProgram('pgbouncer') !== null) return overlay(dynamic, { tenure: { pgbouncer: true } });
