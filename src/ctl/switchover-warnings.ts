@@ -80,7 +80,7 @@ export async function switchoverWarnings(
 }
 
 async function reportOf({ members }: Session, member: Member): Promise<Report> {
-  if (member.tenure === null) return { member, inventory: null };
+  if (member.tenure?.missing === undefined) return { member, inventory: null };
   const unknown = (why: string): Report => ({ member, inventory: { known: false, why } });
   const answer = await members.send(member, 'GET', 'api/db/inventory', ANSWER_MS).catch(messageOf);
   if (typeof answer === 'string') return unknown(`${member.name} does not answer: ${answer}`);

@@ -53,7 +53,7 @@ interface Sources {
   readonly policy: Policy;
   readonly credentials: Credentials;
   readonly postgres: DiagnosticsReader;
-  readonly software?: () => Promise<Known<Inventory>>;
+  readonly software: () => Promise<Known<Inventory>>;
   readonly files?: () => Promise<Diagnostics['files']>;
   readonly backups?: () => Promise<Diagnostics['backup']>;
   readonly data?: () => Diagnostics['data'];
@@ -96,7 +96,7 @@ export async function collectDiagnostics(
         inspectEtcd(credentials.tls.store, { namespace: local().namespace, scope, clock }, false),
       ),
     inTurn(() => backups?.()),
-    inTurn(() => software?.()),
+    inTurn(() => software()),
     inTurn(() => readFiles?.()),
   ]).finally(() => {
     overloaded = wasOverloaded();
@@ -133,7 +133,7 @@ function loginsOf(
   { logins, logicalSlots: before }: Diagnostics,
   now: Diagnostics['logicalSlots'],
 ): Pick<Diagnostics, 'logins' | 'logicalSlots'> {
-  if (!before?.known || !now?.known) return { logins };
+  if (!before.known || !now.known) return { logins, logicalSlots: now };
   const { refusedLogins } = before.value;
   return { logins, logicalSlots: { known: true, value: { ...now.value, refusedLogins } } };
 }

@@ -137,7 +137,7 @@ function causeOf(
 /** No check logs in with the password of the superuser or of PgBouncer's role, and a single member tries no login at all. */
 function* shownByCatalogs(facts: Facts): Generator<Refusal> {
   const leader = diagnosticsOf(facts, leaderOf(facts) ?? '');
-  if (!leader?.ownRoles?.known) return;
+  if (!leader?.ownRoles.known) return;
   const { database, roles } = leader.ownRoles.value;
   const { superuser, replicationUser, rewindUser } = leader.policy;
   if (!database?.allowsConnections) {

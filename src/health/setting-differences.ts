@@ -13,19 +13,13 @@ type Member = Pick<Diagnostics, 'name' | 'settings' | 'unreportedSettings'>;
 /** Neither changes how a primary behaves. The rewind and timing checks judge them. */
 const NOT_COMPARED: readonly string[] = ['data_checksums', 'recovery_min_apply_delay'];
 
-/** An earlier release reports a fixed list of settings, so the others are unknown there (rule S4). */
-export function reportsAllSettings({ unreportedSettings }: Member): boolean {
-  return unreportedSettings !== undefined;
-}
-
 /** Empty if the settings of either member are unknown. */
 export function settingDifferences(primary: Member, standby: Member): SettingDifference[] {
   if (!primary.settings.known || !standby.settings.known) return [];
   const ofPrimary = new Map(Object.entries(primary.settings.value));
   const ofStandby = new Map(Object.entries(standby.settings.value));
   const members = [primary, standby];
-  const isComplete = members.every(reportsAllSettings);
-  const skipped = [...NOT_COMPARED, ...members.flatMap((one) => one.unreportedSettings ?? [])];
+  const skipped = [...NOT_COMPARED, ...members.flatMap((one) => one.unreportedSettings)];
   return [...new Set([...ofPrimary.keys(), ...ofStandby.keys()])]
     .filter((parameter) => !skipped.includes(parameter))
     .sort()
@@ -34,12 +28,7 @@ export function settingDifferences(primary: Member, standby: Member): SettingDif
       primary: ofPrimary.get(parameter),
       standby: ofStandby.get(parameter),
     }))
-    .filter((one) => (isComplete || [one.primary, one.standby].every(isPlain)) && differs(one));
-}
-
-/** The setting is there, and its value is the one that the member has in any role. */
-function isPlain(setting: ServerSetting | undefined): boolean {
-  return setting !== undefined && !setting.byRole && setting.credentialHash === undefined;
+    .filter(differs);
 }
 
 function differs({ primary, standby }: SettingDifference): boolean {

@@ -255,7 +255,7 @@ function serverStatus({ server, statistics }: Report): ServerStatus | null {
     lsn: lsnText(server.lsn),
     connections: statistics?.connections ?? null,
     slots: statistics?.slots ?? null,
-    ...(statistics?.replicationLimits && { replicationLimits: statistics.replicationLimits }),
+    ...(statistics && { replicationLimits: statistics.replicationLimits }),
     archive: statistics?.archive ?? null,
     walDisk: statistics?.walDisk ?? null,
   };

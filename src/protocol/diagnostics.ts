@@ -33,18 +33,16 @@ const policy = () =>
     clonesWhenDiverged: z.boolean(),
     /** Which of use_pg_rewind, pg_hba and pg_hba_primary the local file sets, overriding the dynamic configuration. */
     localKeys: names(),
-    /** Its own file names a backup repository. Earlier releases do not report it. */
+    /** Its own file names a backup repository. */
     localBackup: z.boolean().optional(),
     localParameters: names(),
-    /** The keys of the dynamic configuration that set recovery_min_apply_delay. Earlier releases do not report them. */
-    sharedDelayKeys: names().optional(),
+    /** The keys of the dynamic configuration that set recovery_min_apply_delay. */
+    sharedDelayKeys: names(),
     /** The slots of present and recent members, and those that `slots` or `ignore_slots` name. */
     expectedSlots: names(),
-    /** The logical entries of `slots`. Earlier releases do not report them. */
-    logicalSlots: z
-      .array(z.object({ name: z.string(), database: z.string(), plugin: z.string() }))
-      .optional(),
-    /** `tenure.keep_logical_slots`. Absent: the daemon is older, or manages no slots. */
+    /** The logical entries of `slots`. */
+    logicalSlots: z.array(z.object({ name: z.string(), database: z.string(), plugin: z.string() })),
+    /** `tenure.keep_logical_slots`. Absent: the daemon manages no slots. */
     keepsConsumerSlots: z.boolean().optional(),
     /** In force. */
     timing: z.object({ ttlMs: z.number(), loopWaitMs: z.number(), retryTimeoutMs: z.number() }),
@@ -121,7 +119,7 @@ const login = () =>
     /** `hba`: rejected by pg_hba.conf. `refused`: by the password, the role or TLS. */
     outcome: z.enum(['accepted', 'hba', 'refused', 'unreachable', 'unknown']),
     error: text(),
-    /** Earlier releases do not report it. */
+    /** Absent if the login was accepted. */
     sqlState: text().optional(),
     /** The client address as the target saw it. */
     address: text(),
@@ -198,12 +196,9 @@ const pooler = () =>
     /** `query_wait_timeout` ends before `tenure.pooler_pause_timeout`. */
     waitTimeoutTooShort: z.boolean(),
     paused: names(),
-    /** Earlier releases do not report it. */
-    changed: z
-      .array(
-        z.object({ name: z.enum(['min_pool_size', 'server_login_retry']), original: z.number() }),
-      )
-      .optional(),
+    changed: z.array(
+      z.object({ name: z.enum(['min_pool_size', 'server_login_retry']), original: z.number() }),
+    ),
     /** PgBouncer could support prepared statements in transaction mode, but `max_prepared_statements` is 0. */
     preparedStatementsOff: z.boolean().optional(),
     /** PgBouncer's version, if it and the settings meet the condition of CVE-2026-107349. */
@@ -225,8 +220,8 @@ const pooler = () =>
         uncheckedRoute: names(),
         ownMinPoolSize: names(),
         unidentified: names(),
-        /** The server connections that their pools may open. Earlier releases do not report it. */
-        mostConnections: z.number().optional(),
+        /** The server connections that their pools may open. */
+        mostConnections: z.number(),
       })
       .nullable(),
   });
@@ -243,12 +238,12 @@ const logicalSlots = () =>
         usable: z.boolean(),
         /** The record of a failover that the consumer may have been ahead of. */
         forkFile: text(),
-        /** The daemon has created, adopted or copied it. Older daemons omit this field and the following ones. */
-        managed: z.boolean().optional(),
+        /** The daemon has created, adopted or copied it. */
+        managed: z.boolean(),
         /** On a primary: its consumer has confirmed a position beyond the end of the WAL. */
-        beyondWal: z.boolean().optional(),
-        plugin: text().optional(),
-        database: text().optional(),
+        beyondWal: z.boolean(),
+        plugin: text(),
+        database: text(),
       }),
     ),
     /** The slots in synchronized_standby_slots that hold consumers up. */
@@ -340,29 +335,27 @@ export function diagnosticsSchema() {
       clientCertificates: z.boolean(),
       allowlist: z.boolean(),
     }),
-    /** The keys that have a password of the sample configuration. Older daemons omit it. */
-    samplePasswords: z.array(z.string()).optional(),
+    /** The keys that have a password of the sample configuration. */
+    samplePasswords: names(),
     /** Those of the REST API and for etcd, as the daemon has loaded them. */
     certificates,
     postgresCertificates: known(certificates),
     settings: known(z.record(z.string(), setting())),
-    /** Apart from these, a setting that `settings` lacks has its default. Absent: an earlier release reports a fixed list. */
-    unreportedSettings: names().optional(),
-    /** Older daemons omit it. */
-    commitSettings: known(commitSettings()).optional(),
-    failedReads: known(failedReads().nullable()).optional(),
+    /** Apart from these, a setting that `settings` lacks has its default. */
+    unreportedSettings: names(),
+    commitSettings: known(commitSettings()),
+    failedReads: known(failedReads().nullable()),
     hba: known(hba()),
-    /** Older daemons omit it, and so does one that has not read `/config`. */
+    /** Absent: the daemon has not read `/config`. */
     access: access().optional(),
     /** From this member to every other one. */
     logins: known(z.array(login())),
-    /** Earlier releases report neither. */
-    ownLogin: known(ownLogin()).optional(),
-    ownRoles: known(ownRoles()).optional(),
+    ownLogin: known(ownLogin()),
+    ownRoles: known(ownRoles()),
     rewind: known(rewind()),
-    /** What a rewind and a clone need of its machine. Older daemons omit this field and the next two. */
-    copies: known(copies()).optional(),
-    /** What would keep the daemon or PostgreSQL from starting again. */
+    /** What a rewind and a clone need of its machine. */
+    copies: known(copies()),
+    /** What would keep the daemon or PostgreSQL from starting again. Absent: unknown. */
     files: known(fileFacts()).optional(),
     /** Present if the server answered the login for these diagnostics with an error. */
     failedLogin: failedLogin().optional(),
@@ -377,21 +370,18 @@ export function diagnosticsSchema() {
         mismatches: z.array(mismatch).nullable(),
       }),
     ),
-    /** Those whose recorded version is not the primary's. Earlier releases do not report them. */
-    namedCollations: known(
-      z.array(mismatch.extend({ name: z.string(), indexes: names() })),
-    ).optional(),
+    /** Those whose recorded version is not the primary's. */
+    namedCollations: known(z.array(mismatch.extend({ name: z.string(), indexes: names() }))),
     /** The member keeps reads away because of its collation versions. */
     sortsDifferently: z.literal(true).optional(),
     /** As the primary, it refuses clients until it has rebuilt outdated unique indexes. */
     rebuildsIndexes: z.literal(true).optional(),
+    /** Absent: unknown. */
     data: dataHealth().optional(),
     archive: known(archive()),
-    /** Older daemons omit it. */
-    software: known(inventorySchema()).optional(),
-    /** Older daemons omit it. */
-    logicalSlots: known(logicalSlots()).optional(),
-    /** Whether `tenure.backup` is in force, and why the repository cannot be used. Older daemons omit it. */
+    software: known(inventorySchema()),
+    logicalSlots: known(logicalSlots()),
+    /** Whether `tenure.backup` is in force, and why the repository cannot be used. Absent: unknown. */
     backup: backupUse().optional(),
     /** The folder with this member's data from before `rejoin-site`, at a site that has been promoted since. */
     formerData: z.string().optional(),
@@ -422,7 +412,7 @@ export type RewindFacts = ValueOf<Diagnostics['rewind']>;
 export type CopyFacts = Parsed<typeof copies>;
 export type InaccessibleFile = CopyFacts['inaccessible'][number];
 export type CollationFacts = ValueOf<Diagnostics['collations']>;
-export type NamedCollationFacts = ValueOf<NonNullable<Diagnostics['namedCollations']>>;
+export type NamedCollationFacts = ValueOf<Diagnostics['namedCollations']>;
 export type ArchiveFacts = ValueOf<Diagnostics['archive']>;
 export type EtcdEndpointFacts = Parsed<typeof endpoint>;
 export type PoolerDiagnostics = Parsed<typeof pooler>;

@@ -90,33 +90,30 @@ export const statistics = () =>
     lsn: lsnBytes(),
     receiveLsn: lsnBytes(),
     replayPaused: z.boolean(),
-    /** Replay waits for a query. Older daemons omit this and the next two fields. */
-    replayBlocked: z.boolean().optional(),
+    /** Replay waits for a query. */
+    replayBlocked: z.boolean(),
     /** The age of the oldest statement whose commit waits for a standby. Null: none waits. */
-    commitWaitMs: number().optional(),
+    commitWaitMs: number(),
     /** The recovery commands that fail or hang, each as a sentence. */
-    archiveProblems: z.array(z.string()).optional(),
+    archiveProblems: z.array(z.string()),
     /** Null: no WAL receiver is streaming. */
     receiver: z.object({ host: text(), port: number() }).nullable(),
     connections: connections(),
-    /** Older daemons omit it. */
-    replicationLimits: replicationLimits().optional(),
-    /** Sessions other than the daemons' own. Older daemons omit it. */
-    clients: z
-      .object({
-        count: z.number(),
-        /** The oldest open transaction. */
-        oldest: z
-          .object({
-            pid: z.number(),
-            application: z.string(),
-            state: text(),
-            startedAt: z.string(),
-            ageMs: z.number(),
-          })
-          .nullable(),
-      })
-      .optional(),
+    replicationLimits: replicationLimits(),
+    /** Sessions other than the daemons' own. */
+    clients: z.object({
+      count: z.number(),
+      /** The oldest open transaction. */
+      oldest: z
+        .object({
+          pid: z.number(),
+          application: z.string(),
+          state: text(),
+          startedAt: z.string(),
+          ageMs: z.number(),
+        })
+        .nullable(),
+    }),
     /** Newest connection first. */
     senders: z.array(
       z.object({
@@ -158,7 +155,7 @@ export const server = () =>
     /** The current LSN of a primary, the replay LSN of a standby. */
     lsn: text(),
     connections: connections().nullable(),
-    /** Absent: unknown, or its daemon is older. */
+    /** Absent: unknown. */
     replicationLimits: replicationLimits().optional(),
     slots: z.array(slot()).nullable(),
     archive: archive().nullable(),
@@ -225,7 +222,7 @@ export const member = () =>
       .optional(),
     health: memberHealth(),
     server: server().nullable(),
-    /** Absent: its daemon does not answer, or is older. */
+    /** Absent: its daemon does not answer, or is Patroni. */
     resources: resources().optional(),
     /** Null for the primary. */
     replication: replication().nullable(),
@@ -288,7 +285,7 @@ const takeover = () =>
     obstacle: text(),
     /** Absent: `standby_timeout` is not set, or strict mode makes it irrelevant. */
     standbyTimeoutMs: z.number().optional(),
-    /** Those of `standby_timeout` and `hang_timeout` that are not set. Absent: both are, or the daemon is older. */
+    /** Those of `standby_timeout` and `hang_timeout` that are not set. Absent: both are. */
     unsetTimeouts: z.array(z.string()).optional(),
   });
 
@@ -327,9 +324,9 @@ export const clusterStatus = () =>
     state: clusterState(),
     /** One sentence for each thing that is wrong, stale or unknown. */
     problems: z.array(z.string()),
-    /** Those of `problems` that degrade the cluster. Absent: none, or the daemon is older. */
+    /** Those of `problems` that degrade the cluster. Absent: none. */
     faults: z.array(fault()).optional(),
-    /** Older daemons omit it. */
+    /** The result of the health checks. Absent: unknown. */
     health: clusterHealth().optional(),
     /** While etcd is unreachable, the leader and the member list date from `lastReadAt`. */
     etcd: z.object({

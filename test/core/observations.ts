@@ -90,7 +90,8 @@ export const member = (name: string, change: Partial<Member> = {}): Member => ({
   replicationState: 'streaming',
   timeline: 1,
   pause: false,
-  tenure: { version: '0.1.0', incarnation: null },
+  // No WAL can be fetched from such a member, so each case sees the election alone. fast-forward-cases.ts has peers.
+  tenure: { version: '0.1.0', incarnation: null, refusal: 'runs a refused release' },
   ...change,
 });
 

@@ -13,7 +13,13 @@ type Change = Partial<Omit<SiteCopyFacts, 'view'>> & Partial<ClusterView>;
 
 const [SAME, OLDER] = [given.SYSTEM, '7'];
 const stopped = (name: string, change: Partial<Member> = {}): Member =>
-  given.member(name, { state: 'stopped', replicationState: null, modRevision: 51, ...change });
+  given.member(name, {
+    state: 'stopped',
+    replicationState: null,
+    modRevision: 51,
+    tenure: { version: '1', incarnation: null },
+    ...change,
+  });
 const empty = (name: string, change: Partial<Member> = {}): Member =>
   stopped(name, { role: 'uninitialized', ...change });
 const cloning = (name: string): Member => empty(name, { state: 'creating replica' });

@@ -107,7 +107,6 @@ it.each<[string, Partial<LoginAttempt>, RoleFacts[]]>([
     [role('rep', { connectionLimit: 1 })],
   ],
   ['full-server', { sqlState: '53300' }, [role('rep', { connectionLimit: 1 })]],
-  // A daemon of an earlier release reports no SQLSTATE.
   ['other', {}, [role('rep')]],
 ])('tells the cause %s in any language', (cause, attempt, roles) => {
   expect(findingsOf({ both: catalog(...roles), n2: refused(attempt) })).toMatchObject([

@@ -30,6 +30,11 @@ export const statistics = (name: string, change: Partial<Statistics> = {}): Stat
   time: '2026-11-20T11:37:01.000Z',
   lsn: END,
   replayPaused: false,
+  replayBlocked: false,
+  commitWaitMs: null,
+  archiveProblems: [],
+  replicationLimits: { maxSenders: 10, maxSlots: 10, senders: [] },
+  clients: { count: 0, oldest: null },
   connections: { used: 1, max: 100, byState: { active: 1 } },
   slots: [],
   archive: {

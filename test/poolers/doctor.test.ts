@@ -7,13 +7,20 @@ import { OWN_SERVER_FAILED } from '../../src/protocol/problem-texts.ts';
 import { factsWith, known, UNKNOWN } from '../ctl/doctor/facts.ts';
 
 const GUIDE = readFileSync(new URL('../../docs/reference/findings.md', import.meta.url), 'utf8');
-const databases = { sessionMode: [], uncheckedRoute: [], ownMinPoolSize: [], unidentified: [] };
+const databases = {
+  sessionMode: [],
+  uncheckedRoute: [],
+  ownMinPoolSize: [],
+  unidentified: [],
+  mostConnections: 0,
+};
 const lookup = { failed: [], unchecked: [], missingRoles: [] };
 const SOUND = {
   admin: true,
   loginRetrySeconds: 1,
   waitTimeoutTooShort: false,
   paused: [],
+  changed: [],
   databases,
 };
 const pooler = (changes: Partial<PoolerDiagnostics>) => [

@@ -16,7 +16,7 @@ const NOTICE_MS = 2000;
 /** While clients are still connected. It covers HAProxy's usual `inter 3s fall 3`. */
 const SLOW_NOTICE_MS = 10_000;
 
-type Clients = NonNullable<Statistics['clients']>;
+type Clients = Statistics['clients'];
 
 export interface Reads {
   readonly name: string;
@@ -86,7 +86,7 @@ async function clientsOf({ members }: Session, member: LiveMember): Promise<Read
   const { monitor } = fieldsOf<Node>(answer.text);
   if (monitor === undefined) return 'unsupported';
   if (monitor.statistics === null) return { unknown: monitor.problem ?? 'no statistics' };
-  return monitor.statistics.clients ?? 'unsupported';
+  return monitor.statistics.clients;
 }
 
 /** Can be spread into a step of the kind `wait`. */

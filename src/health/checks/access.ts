@@ -9,7 +9,7 @@ import { type VoidRule, voidRules } from '../void-rules.ts';
 
 type Access = NonNullable<Diagnostics['access']>;
 
-/** From any member, because a daemon of an earlier release reports nothing. */
+/** From any member, because a daemon that has not read `/config` reports nothing. */
 function accessOf(facts: Facts): Access | undefined {
   return facts.members.map(({ name }) => diagnosticsOf(facts, name)?.access).find(Boolean);
 }

@@ -31,8 +31,8 @@ export function* checkApi(facts: Facts): Results {
         ),
       ],
     };
-  const sampled = members.filter(({ samplePasswords }) => samplePasswords?.length);
-  const keys = [...new Set(sampled.flatMap(({ samplePasswords = [] }) => samplePasswords))];
+  const sampled = members.filter(({ samplePasswords }) => samplePasswords.length > 0);
+  const keys = [...new Set(sampled.flatMap(({ samplePasswords }) => samplePasswords))];
   if (sampled.length > 0)
     yield {
       id: 'api.sample-password',

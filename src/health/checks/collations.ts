@@ -73,7 +73,7 @@ export function* checkCollations(facts: Facts): Results {
     if (member.rebuildsIndexes) yield refusesClients(name);
     const own = yield* need(name, collations);
     if (own === null) continue;
-    if (namedCollations !== undefined && name === leaderOf(facts))
+    if (name === leaderOf(facts))
       yield* checkNamed(facts, name, (yield* need(name, namedCollations)) ?? []);
     reference ??= { name, ...own };
     if (reference.name !== leaderOf(facts)) {

@@ -36,7 +36,7 @@ const isWeak = (value = 'on'): boolean => ['off', 'local', 'remote_write'].inclu
 export function knowsCommitSettings(facts: Facts): boolean {
   const leader = diagnosticsOf(facts, leaderOf(facts) ?? '');
   const all = facts.members.map(({ name }) => diagnosticsOf(facts, name));
-  return leader?.settings.known === true && all.some((one) => one?.commitSettings?.known);
+  return leader?.settings.known === true && all.some((one) => one?.commitSettings.known);
 }
 
 /** Whether `checkCommits` reports this member's own value. */
@@ -60,11 +60,9 @@ export function* checkCommits(facts: Facts, members: readonly Diagnostics[]): Re
   const leader = leaderOf(facts);
   if (statusOf(facts, leader ?? '')?.role === 'standby_leader') return;
   yield* checkServers(facts, members);
-  // Every member has the same catalogs. Earlier releases do not report them.
-  const source =
-    members.find(({ commitSettings }) => commitSettings?.known) ??
-    members.find(({ commitSettings }) => commitSettings);
-  const found = source?.commitSettings && (yield* need(source.name, source.commitSettings));
+  // Every member has the same catalogs.
+  const source = members.find(({ commitSettings }) => commitSettings.known) ?? members[0];
+  const found = source && (yield* need(source.name, source.commitSettings));
   if (!source || !found) return;
   const primary = leader ?? source.name;
   for (const one of found.subscriptions) yield* checkSubscription(facts, primary, one);

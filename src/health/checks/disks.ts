@@ -26,12 +26,11 @@ export function* checkDisks(facts: Facts): Results {
   const machines = new Map<string, readonly Disk[]>();
   for (const { name, resources, stale } of (yield* need(null, facts.status))?.members ?? []) {
     if (resources) machines.set(name, (yield* need(name, resources.disks)) ?? []);
-    else yield { member: name, reason: stale ?? 'its daemon is of an older release' };
+    else yield { member: name, reason: stale ?? 'it reports no disks' };
   }
   const reports = facts.services && (yield* need(null, facts.services));
   for (const { name, health, error } of reports ?? []) {
-    if (!health)
-      yield { member: name, reason: error ?? 'its tenure-machine is of an older release' };
+    if (!health) yield { member: name, reason: error ?? 'its tenure-machine reports no disks' };
     else
       for (const disk of (yield* need(name, health.disks)) ?? [])
         machines.set(name, withEtcd(machines.get(name) ?? [], disk));

@@ -24,7 +24,7 @@ function slotsOf(facts: Facts, member: string | null): LogicalSlotFacts['slots']
 /** For a consumer's own slot: whether that member's settings protect it. Undefined: it is another kind, or unknown. */
 function isProtected(facts: Facts, member: string | null, slot: string): boolean | undefined {
   const policy = diagnosticsOf(facts, member ?? '')?.policy;
-  const isListed = policy?.logicalSlots?.some(({ name }) => name === slot);
+  const isListed = policy?.logicalSlots.some(({ name }) => name === slot);
   return isListed || !isLasting(slot) ? undefined : policy?.keepsConsumerSlots;
 }
 
@@ -44,11 +44,8 @@ export function* checkLogicalSlots(facts: Facts): Results {
     const relevant = [name, leaderOf(facts) ?? name].some((member) =>
       statusOf(facts, member)?.server?.slots?.some(({ type }) => type === 'logical'),
     );
-    if (!fact?.known && !relevant) continue;
-    const found = yield* need(
-      name,
-      fact ?? { known: false, why: 'its daemon is too old to report on logical slots' },
-    );
+    if (!fact.known && !relevant) continue;
+    const found = yield* need(name, fact);
     if (found === null) continue;
     yield* checkLogins(facts, name, found);
     yield* found.inRecovery ? checkCopies(facts, name, found) : checkConsumers(facts, name, found);
@@ -71,7 +68,7 @@ export function finishImport(facts: Facts, member: string, slot: string): Step |
 export function replaceSlot(
   facts: Facts,
   member: string,
-  { name, database, plugin, failover }: Pick<Slot, 'name' | 'database' | 'plugin' | 'failover'>,
+  { name, database, plugin, failover }: Pick<Slot, 'name' | 'failover'> & Partial<Slot>,
   exists: boolean,
 ): Step[] {
   const finish = finishImport(facts, member, name);

@@ -145,7 +145,7 @@ function* checkPooler(address: string, pooler: PoolerDiagnostics): Results {
       'Their clients wait. Tenure resumes only what it has paused itself.',
       'Unless a switchover or maintenance is in progress, run RESUME for each on the admin console',
     );
-  for (const { name, original } of pooler.changed ?? [])
+  for (const { name, original } of pooler.changed)
     yield warning(
       'poolers.setting-changed',
       `${name} is 0 instead of ${original}`,

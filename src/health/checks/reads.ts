@@ -21,7 +21,7 @@ export function* checkReads(facts: Facts, members: readonly Diagnostics[]): Resu
   const reported = new Set<string>();
   for (const { name, failedReads } of members) {
     if (parseTags(statusOf(facts, name)?.tags ?? {}).noloadbalance) continue;
-    const failed = failedReads && (yield* need(name, failedReads));
+    const failed = yield* need(name, failedReads);
     if (!failed) continue;
     const finding = (subject: string, remedy: Step): Finding => ({
       id: 'settings.reads-fail',

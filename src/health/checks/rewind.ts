@@ -110,7 +110,7 @@ function* checkWork({ policy, logins, rewind }: Diagnostics, consequence: Conseq
 const NAMED = 3;
 
 function* checkCopies(facts: Facts, { name, policy, rewind, copies: fact }: Diagnostics): Results {
-  const copies = fact && (yield* need(name, fact));
+  const copies = yield* need(name, fact);
   if (!copies) return;
   for (const { name: program, error } of copies.failedPrograms) {
     const isReported = rewind.known && !rewind.value.installed;

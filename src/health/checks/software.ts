@@ -38,7 +38,7 @@ export function* checkSoftware(facts: Facts): Results {
   const leader = leaderOf(facts);
   const ofLeader = diagnosticsOf(facts, leader ?? '')?.software;
   for (const { name, software } of yield* diagnosed(facts)) {
-    const found = software && (yield* need(name, software));
+    const found = yield* need(name, software);
     if (!found) continue;
     const [unknown, ...others] = found.unknown;
     const more = others.length > 0 ? ` and ${others.length} more` : '';

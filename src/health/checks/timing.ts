@@ -71,7 +71,7 @@ function* checkDelays(facts: Facts, members: readonly Diagnostics[]): Results {
   const candidates = standbys.filter(({ name }) => mayBePrimary(facts, name));
   for (const { name, settings } of candidates) yield* need(name, settings);
   const isDelayed = (member: Diagnostics): boolean => (delayOf(member) ?? '0') !== '0';
-  const shared = [...new Set(members.flatMap(({ policy }) => policy.sharedDelayKeys ?? []))];
+  const shared = [...new Set(members.flatMap(({ policy }) => policy.sharedDelayKeys))];
   if (shared.length > 0 && standbys.some(isDelayed))
     return yield {
       id: 'timing.delayed-standbys',

@@ -171,9 +171,6 @@ it('/status keeps a lost logical slot, and lists permanent member slots apart', 
   const status = decodeStatus(text, undefined, expect.unreachable, expect.unreachable);
   expect(status.slots.cdc).toBe(20);
   expect(status.retainSlots).toContain('n1');
-  const members = [given.member('n2', { tenure: { version: '0.1.0', incarnation: null } })];
-  const cluster = { known: true, value: given.cluster({ members }) } as const;
-  expect(slotsStatus({ ...seen, cluster }).permanentSlots).toBeUndefined();
 });
 
 it('a leader in failsafe mode advances the slot of a cascading member', () => {

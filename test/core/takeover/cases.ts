@@ -119,7 +119,6 @@ export const cases: readonly Case[] = [
   }),
   ...group('takeover.acquire', acquires('n2', 'n3'), 'it has every acknowledged commit', {
     'equal votes': voted(),
-    'a preferred standby that is behind': voted({ lsn: 4999, priority: 9 }),
     'a preferred standby that has just given way': standby({
       votes: [vote('n2'), vote('n3', { priority: 9 })],
       members: members({
@@ -135,13 +134,19 @@ export const cases: readonly Case[] = [
   ...group('takeover.acquire', acquires('n2'), 'every commit needs this standby', {
     'priority mode': standby(
       { sync: { ...sync, standbys: ['n2'], quorum: 0 }, votes: [vote('n2')] },
-      { settings: settings({ synchronousMode: 'on' }) },
+      { ...later, settings: settings({ synchronousMode: 'on' }) },
     ),
     'two required standbys': standby({ sync: { ...sync, quorum: 0 }, votes: [vote('n2')] }, later),
   }),
   ...group('takeover.wait', [], 'a commit could be lost', {
     'one of two votes': standby({ votes: [vote('n2')] }, later),
-    'a voter that is ahead': voted({ lsn: 5001, priority: 0 }, later),
+    'a voter that is ahead, and whose WAL cannot be fetched': standby(
+      {
+        votes: [vote('n2'), vote('n3', { lsn: 5001, priority: 0 })],
+        members: members({ n3: { connUrl: null } }),
+      },
+      later,
+    ),
     'an incomplete vote': voted({ lsn: null }, later),
     'a vote against an earlier leader': voted({ leaderRevision: 4 }, later),
     'a vote of a replaced daemon': voted({ leaseId: 'old' }, later),
@@ -153,6 +158,7 @@ export const cases: readonly Case[] = [
   }),
   ...group('takeover.wait', [], 'another standby should win', {
     'a higher failover_priority': voted({ priority: 9 }),
+    'a preferred standby that can fetch the missing WAL': voted({ lsn: 4999, priority: 9 }),
     'a vote that may still come': standby({ sync: { ...sync, quorum: 0 }, votes: [vote('n2')] }),
     'a failed watchdog': voted({}, { watchdogFailure: 'it is missing' }),
   }),

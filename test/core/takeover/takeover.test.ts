@@ -21,7 +21,7 @@ it.each<[string, Partial<ClusterView>, Partial<Settings>?]>([
   ['switchover or manual failover', { failover: request }],
   ['takeover_limit is reached', { takeovers: [earlier, earlier] }],
   ['n3 runs Patroni', { members: members({ n3: { tenure: null } }) }],
-  ['n1 runs an older version', { members: given.cluster().members }],
+  ['n1 runs a refused release', { members: given.cluster().members }],
   ['n1 is still paused', { members: members({ n1: { pause: true } }) }],
   ['n1 has no member key', { members: members().slice(1) }],
   ['no synchronous standby', { sync: { ...sync, standbys: [] } }],

@@ -320,14 +320,14 @@ const TABLE: Record<string, readonly Row[]> = {
     ],
     [
       'no hints',
-      { n1: settings({ wal_log_hints: off, data_checksums: off }) },
-      'error rewind.no-hints n1',
+      { both: settings({ wal_log_hints: off, data_checksums: off }) },
+      'error rewind.no-hints n1, error rewind.no-hints n2',
     ],
-    ['checksums', { n1: settings({ wal_log_hints: off, data_checksums: setting('on') }) }, ''],
+    ['checksums', { both: settings({ wal_log_hints: off, data_checksums: setting('on') }) }, ''],
     [
       'full_page_writes',
-      { n1: settings({ full_page_writes: off }) },
-      'error rewind.no-full-page-writes n1',
+      { both: settings({ full_page_writes: off }) },
+      'error rewind.no-full-page-writes n1, error rewind.no-full-page-writes n2',
     ],
     [
       'an unwritable password file',
@@ -385,7 +385,6 @@ const TABLE: Record<string, readonly Row[]> = {
       'warning settings.differ n2',
       '-s postgresql.parameters_primary.default_transaction_isolation=serializable',
     ],
-    ['a setting that an earlier release does not report', { n1: settings({ jit: off }) }, ''],
     [
       'a hidden value',
       {

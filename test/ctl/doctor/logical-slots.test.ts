@@ -14,6 +14,7 @@ const SLOT = {
   synced: false,
   usable: true,
   managed: true,
+  beyondWal: false,
   forkFile: null,
 };
 

@@ -56,7 +56,7 @@ describe('before the demotion', () => {
     ['two primary sites', (_, b) => b.put('config', '{"ttl":30}'), /^stop: neither/],
     ['source paused', (a) => a.change('config', { pause: true }), /^stop: the source is paused/],
     ['target paused', (_, b) => b.change('config', { pause: true }), /^stop: the target is paused/],
-    ['Patroni', (a) => a.change('members/a2', { tenure: undefined }), /^stop: a2.*upgraded/],
+    ['Patroni', (a) => a.change('members/a2', { tenure: undefined }), /^stop: a2.*runs Patroni/],
     ['a switchover', (a) => a.change('failover', { leader: 'a1' }), /^stop: .*pending/],
     ['another timeline', source({ leader: primary(3) }), /^stop: b1.*timeline 2/],
     [

@@ -1,17 +1,18 @@
 /** A cluster whose files choose nothing, and two linked sites, are updated from the previous release and go back to it. */
-import { type ClusterStatus } from '../../../src/protocol/cluster-status.ts';
-import { type DoctorReport } from '../../../src/ctl/doctor/with-history.ts';
+
 import { readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { execa } from 'execa';
 import { afterAll, beforeEach, expect, it, onTestFinished } from 'vitest';
-import { CHECKOUT, Cluster, Lab, type Node, SteadyWriter } from '../../support/lab/index.ts';
+import type { DoctorReport } from '../../../src/ctl/doctor/with-history.ts';
+import type { ClusterStatus } from '../../../src/protocol/cluster-status.ts';
 import { found, succeeded, TestMachine } from '../../machines/site.ts';
 import { siteFindings } from '../../machines/sites/guide.ts';
 import { isWritable, twoSites, valuesOn, writerOn } from '../../machines/sites/two-sites.ts';
+import { CHECKOUT, Cluster, Lab, type Node, SteadyWriter } from '../../support/lab/index.ts';
 import { canCreateNamespaces } from '../../support/lab/namespaces.ts';
-import { needs } from '../../support/needs.ts';
 import { run } from '../../support/lab/run.ts';
+import { needs } from '../../support/needs.ts';
 import { everyRow } from '../cluster/rows.ts';
 
 const previous = /bb2eae79=([^:]+)/.exec(process.env.TENURE_TEST_PREVIOUS ?? '')?.[1];
@@ -72,7 +73,9 @@ it('keeps failsafe mode, switchovers and failovers working in between, and goes 
 
   const doctor = async (node: Node): Promise<DoctorReport> => {
     const args = ['-c', node.configFile, 'doctor', '-f', 'json'];
-    return JSON.parse((await execa(join(CHECKOUT, 'bin/tenurectl'), args, { reject: false })).stdout);
+    return JSON.parse(
+      (await execa(join(CHECKOUT, 'bin/tenurectl'), args, { reject: false })).stdout,
+    );
   };
   /** Each daemon reads the others' reports, which an updated one gives only to a login or to a member without one. */
   const seeEachOther = async (): Promise<void> => {
@@ -88,7 +91,13 @@ it('keeps failsafe mode, switchovers and failovers working in between, and goes 
   const switchOnOldMachine = async (): Promise<() => Promise<unknown>> => {
     const lease = (await cluster.etcd.etcdctl(['lease', 'grant', '600'])).split(' ')[1] ?? '';
     const key = JSON.stringify({ state: 'stopped', role: 'replica', tenure: { version: '0.5.0' } });
-    await cluster.etcd.etcdctl(['put', '--lease', lease, `/service/${cluster.scope}/members/old`, key]);
+    await cluster.etcd.etcdctl([
+      'put',
+      '--lease',
+      lease,
+      `/service/${cluster.scope}/members/old`,
+      key,
+    ]);
     return () => cluster.etcd.etcdctl(['lease', 'revoke', lease]);
   };
 
@@ -97,7 +106,9 @@ it('keeps failsafe mode, switchovers and failovers working in between, and goes 
   let switchOff = await switchOnOldMachine();
   second.useDaemon([join(CHECKOUT, 'bin/tenure')]);
   expect(await (await second.start()).exited).toMatchObject({ code: 1 });
-  expect(readFileSync(second.log, 'utf8')).toMatch(/cannot start: old runs Tenure 0\.5\.0.*in turn/);
+  expect(readFileSync(second.log, 'utf8')).toMatch(
+    /cannot start: old runs Tenure 0\.5\.0.*in turn/,
+  );
   await writer.acknowledges(20);
   await switchOff();
 
@@ -136,7 +147,9 @@ it('keeps failsafe mode, switchovers and failovers working in between, and goes 
     expect.objectContaining({ id: 'software.refused-release', member: 'old' }),
   );
   const rolling = ['-c', first.configFile, 'restart', '--rolling', '--force'];
-  await expect(run([join(CHECKOUT, 'bin/tenurectl'), ...rolling])).rejects.toThrow('old runs Tenure');
+  await expect(run([join(CHECKOUT, 'bin/tenurectl'), ...rolling])).rejects.toThrow(
+    'old runs Tenure',
+  );
   await switchOff();
 
   // The cluster goes back node by node, and that release's tenurectl moves the primary away from the last updated member.
@@ -152,7 +165,7 @@ it('keeps failsafe mode, switchovers and failovers working in between, and goes 
 
 /** Runs Tenure's programs from the folder in `$0`, as a package does, whichever release has named them. */
 const FROM_PACKAGE =
-  'program=$1; shift; case $program in */bin/tenure*) program=$0/bin/${program##*/} ;; esac; exec "$program" "$@"';
+  'program=$1; shift; case $program in */bin/tenure*) program=$0/bin/$(basename "$program") ;; esac; exec "$program" "$@"';
 
 it('keeps two sites linked, able to move and to replace each other', {
   timeout: 600_000,
@@ -167,14 +180,21 @@ it('keeps two sites linked, able to move and to replace each other', {
   const [db1, dr1, dr2] = ['db1', 'dr1', 'dr2'].map((name) => {
     const { address, enter } = link.machine(name);
     install(name, previous);
-    return new TestMachine(lab, name, address, {}, [...enter, 'sh', '-c', FROM_PACKAGE, packageOf(name)]);
+    return new TestMachine(lab, name, address, {}, [
+      ...enter,
+      'sh',
+      '-c',
+      FROM_PACKAGE,
+      packageOf(name),
+    ]);
   }) as [TestMachine, TestMachine, TestMachine];
   const update = async (machine: TestMachine, release: string): Promise<void> => {
     install(machine.name, release);
     await machine.stop('serve-machine', 'main.yml');
     await machine.start('serve-machine', 'main.yml');
   };
-  const ctl = async (machine: TestMachine, ...args: string[]) => succeeded(await machine.ctl(...args, '--force'));
+  const ctl = async (machine: TestMachine, ...args: string[]) =>
+    succeeded(await machine.ctl(...args, '--force'));
   const streams = () => expect.poll(() => siteFindings(dr1), SOON).toEqual([]);
   const passesSecret = async (name: string, from: TestMachine, to: TestMachine): Promise<void> => {
     const file = join(lab.path('secrets'), name);
@@ -183,7 +203,14 @@ it('keeps two sites linked, able to move and to replace each other', {
     await expect.poll(async () => (await to.run('secret', 'list')).text, SOON).toContain(name);
   };
   const tryJoin = async (through: TestMachine) =>
-    await dr2.run('join', through.contact, '--token', await through.newToken(), '--dry-run', ...dr2.identity);
+    await dr2.run(
+      'join',
+      through.contact,
+      '--token',
+      await through.newToken(),
+      '--dry-run',
+      ...dr2.identity,
+    );
 
   const token = await found([db1]);
   await valuesOn(db1, 'CREATE TABLE t (id int)');
@@ -224,5 +251,6 @@ it('keeps two sites linked, able to move and to replace each other', {
   await ctl(db1, 'rejoin-site', '--clone');
   for (const machine of [db1, dr1]) await update(machine, previous);
   await streams();
-  for (const machine of [db1, dr1]) expect(await valuesOn(machine, 'SELECT id FROM t')).toEqual(acknowledged);
+  for (const machine of [db1, dr1])
+    expect(await valuesOn(machine, 'SELECT id FROM t')).toEqual(acknowledged);
 });

@@ -228,7 +228,11 @@ describe('an interrupted move', () => {
   it.each([
     ['the source is still shutting down', { ...source, server: PRIMARY }, target],
     ['the other site is silent', source, null],
-    ['a site was stopped on purpose', { ...source, following: false }, target],
+    [
+      'a site was stopped on purpose',
+      { ...source, following: false, role: 'stopped' as const },
+      target,
+    ],
   ])('is left alone while %s', (_name, own, other) => {
     const schedule = new MoveSchedule();
     expect([0, 3_600_000].map((at) => schedule.due(own, other, 'west', at))).toEqual([null, null]);

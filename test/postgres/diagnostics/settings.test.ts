@@ -10,8 +10,7 @@ const SECRET = 'correct horse';
 
 interface Server extends Partial<SettingRows> {
   readonly asPrimary?: Record<string, string>;
-  /** Null: an earlier release. */
-  readonly unreported?: string[] | null;
+  readonly unreported?: string[];
 }
 
 /** A server with one line in a file, which pg_settings shows too. */
@@ -32,11 +31,11 @@ function masked(name: string, bootValue: string, inFile?: string): Server {
 function member(name: string, { known = [], files = [], asPrimary = {}, unreported = [] }: Server) {
   const role = (parameters = {}) => ({ parameters, pgHba: null, pgIdent: null });
   const byRole = { primary: role(asPrimary), replica: role() };
-  const value = reportedSettings({ known, files }, { byRole }, unreported ?? []);
+  const value = reportedSettings({ known, files }, { byRole }, unreported);
   return {
     name,
     settings: { known: true, value } as const,
-    ...(unreported && { unreportedSettings: unreported }),
+    unreportedSettings: unreported,
   };
 }
 
@@ -114,7 +113,6 @@ it.each<[string, Server, Server]>([
     { ...having('app.mode', 'rw'), asPrimary: { 'app.mode': 'rw' } },
     { asPrimary: { 'app.mode': 'rw' } },
   ],
-  ['what an earlier release does not report', having('log_statement', 'ddl'), { unreported: null }],
   [
     'a value for a full disk',
     having('autovacuum', 'on'),

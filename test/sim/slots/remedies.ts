@@ -22,7 +22,7 @@ function diagnosticsOf(machine: Machine) {
     plugin: slot.plugin,
     usable: isUsableOn(machine, slot),
     managed: slot.mark !== null,
-    ...{ failover: false, synced: false, forkFile: null },
+    ...{ failover: false, synced: false, beyondWal: false, forkFile: null },
   }));
   const { inRecovery } = machine.server;
   return {

@@ -176,7 +176,12 @@ describe('properties', () => {
       replicationState: fc.option(fc.string()),
       timeline: fc.option(timeline),
       pause: fc.boolean(),
-      tenure: fc.option(fc.record({ version: fc.string(), incarnation: fc.option(fc.string()) })),
+      tenure: fc.option(
+        fc.record({
+          version: fc.constantFrom('0.6.0', '1.2.3'),
+          incarnation: fc.option(fc.string()),
+        }),
+      ),
     });
     await fc.assert(
       fc.property(member, (value) => {

@@ -348,6 +348,7 @@ test('members: order of the fields, ASCII only, more fields where they belong', 
     '{"conn_url":"\\u00fc","state":"running","role":"primary","proxy_url":"p",' +
       '"tags":{"clonefrom":true},"pending_restart":true,"timeline":3,' +
       '"scheduled_restart":{"schedule":"x"},"pause":true,"own":1,' +
-      '"tenure":{"version":"0.1.0","incarnation":"i","clone":5}}',
+      '"tenure":{"version":"0.1.0","incarnation":"i",' +
+      '"fast_forward":true,"maintenance":true,"failover_slots":true,"site_roles":true,"clone":5}}',
   );
 });
