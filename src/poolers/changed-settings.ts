@@ -38,7 +38,7 @@ export async function changedSettings(
 export async function restoreSettings(pooler: PgBouncer, before: OriginalSettings): Promise<void> {
   const changed = await changedSettings(pooler, before);
   if (changed.length === 0) return;
-  for (const { name, original } of changed) await pooler.set(name, original);
+  for (const { name, original } of changed) await pooler.set({ [name]: original });
   const [left] = await changedSettings(pooler, before);
   if (left !== undefined) throw new Error(`${left.name} is still 0 after SET`);
 }

@@ -58,7 +58,7 @@ export async function checkLookup(
     // The lookup's server connection would keep an unused database from being dropped or copied.
     // RECONNECT makes a login in progress fail, after which PgBouncer would refuse the next client.
     if (!connected.has(database) && (await loginsEnd(database)))
-      await pooler.reconnect(database).catch(() => undefined);
+      await pooler.run('RECONNECT', database).catch(() => undefined);
   };
   const worker = async (): Promise<void> => {
     for (const database of queue)

@@ -85,7 +85,7 @@ export class Pause {
       // Without a marker, nobody would undo the changes if this daemon died.
       if (this.#isOverdue()) await this.#refresh();
       if (this.#takenOver) return;
-      if (minPoolSize > 0) await this.pooler.set('min_pool_size', 0);
+      if (minPoolSize > 0) await this.pooler.set({ min_pool_size: 0 });
       await this.pooler.pause(names, settings().drainTimeoutMs, signal, () => {
         this.#pausedLate ||= this.#isOverdue();
       });

@@ -1,18 +1,19 @@
-/** One PgBouncer process and the commands of its admin console. */
+/** One PgBouncer process of `tenure.poolers`: its console, and what the daemon does with it. */
 import { readFile } from 'node:fs/promises';
+import { escapeIdentifier } from 'pg';
 import { type Clock, TimeoutError } from '../base/clock.ts';
 import { messageOf } from '../base/errors.ts';
 import type { PoolerUrl } from '../config/schema/poolers.ts';
 import { clientConfig } from '../postgres/sql/connect.ts';
 import { PoolerConnection } from '../postgres/sql/pooler-connection.ts';
+import { CONSOLE, PoolerConsole } from '../postgres/sql/pooler-console.ts';
 import { type Row, sqlState } from '../postgres/sql/session.ts';
-import type { ChangedSetting, Pool } from '../protocol/poolers.ts';
+import type { Pool } from '../protocol/poolers.ts';
 
 /** For a login and a command that does not wait for clients, ms. */
 export const COMMAND_MS = 2000;
 /** No role can have a name that begins with pg_. */
 const UNKNOWN_USER = 'pg_tenure_doctor';
-const CONSOLE = 'pgbouncer';
 /** PAUSE takes one database and blocks its connection, so several connections are used. */
 const MAX_PAUSE_CONNECTIONS = 16;
 /** PgBouncer may hide an idle database again between two commands. */
@@ -42,32 +43,15 @@ export interface Database {
   readonly maxConnections: number;
 }
 
-export class PgBouncer {
+export class PgBouncer extends PoolerConsole {
   readonly endpoint: Endpoint;
   readonly #clock: Clock;
-  readonly #console: PoolerConnection;
   #forPause: PoolerConnection[] = [];
 
   constructor(clock: Clock, endpoint: Endpoint) {
+    super(connectionTo(clock, endpoint, CONSOLE), COMMAND_MS);
     this.#clock = clock;
     this.endpoint = endpoint;
-    this.#console = this.#connection(CONSOLE);
-  }
-
-  show(
-    what: 'CLIENTS' | 'CONFIG' | 'DATABASES' | 'POOLS' | 'SERVERS' | 'USERS' | 'VERSION',
-  ): Promise<Row[]> {
-    return this.#console.query(`SHOW ${what}`, COMMAND_MS);
-  }
-
-  async config(): Promise<Row> {
-    return Object.fromEntries((await this.show('CONFIG')).map(({ key, value }) => [key, value]));
-  }
-
-  /** Such as 1.24.1. */
-  async version(): Promise<string> {
-    const [row] = await this.show('VERSION');
-    return /\d+(\.\d+)+/.exec(row?.version ?? '')?.[0] ?? '0';
   }
 
   /** Whether the user may run commands other than SHOW. */
@@ -79,10 +63,6 @@ export class PgBouncer {
       config.auth_type === 'any' ||
       (host.startsWith('/') && user.username === 'pgbouncer')
     );
-  }
-
-  async set(key: ChangedSetting['name'], value: number): Promise<void> {
-    await this.#console.query(`SET ${key} = '${value}'`, COMMAND_MS);
   }
 
   /**
@@ -104,7 +84,7 @@ export class PgBouncer {
       if (attempt === LISTING_ATTEMPTS)
         throw new Error(`SHOW DATABASES does not list ${[...missing].join(', ')}`);
       for (const name of missing)
-        await this.reconnect(name).catch((error: unknown) => {
+        await this.run('RECONNECT', name).catch((error: unknown) => {
           if (!UNKNOWN_NAME.test(messageOf(error))) throw error;
           missing.delete(name);
         });
@@ -183,7 +163,7 @@ export class PgBouncer {
         for (const name of queue) {
           const leftMs = deadline - this.#clock.now();
           if (leftMs <= 0) throw new TimeoutError(`no time is left to pause ${name}`);
-          await connection.query(`PAUSE ${quoted(name)}`, leftMs, onSend);
+          await connection.query(`PAUSE ${escapeIdentifier(name)}`, leftMs, onSend);
         }
       }),
     );
@@ -199,7 +179,7 @@ export class PgBouncer {
   async resume(names: readonly string[]): Promise<void> {
     const refusals: string[] = [];
     for (const name of names)
-      await this.#console.query(`RESUME ${quoted(name)}`, COMMAND_MS).catch((error: unknown) => {
+      await this.run('RESUME', name).catch((error: unknown) => {
         if (sqlState(error) === null) throw error;
         const why = messageOf(error);
         if (!NOT_PAUSED.test(why) && !UNKNOWN_NAME.test(why)) refusals.push(`${name} (${why})`);
@@ -208,15 +188,6 @@ export class PgBouncer {
     // A PAUSE that timed out on another connection may have been executed only now.
     const left = (await this.paused()).filter((name) => names.includes(name));
     if (left.length > 0) throw new Error(`still paused after RESUME: ${left.join(', ')}`);
-  }
-
-  async reconnect(name: string): Promise<void> {
-    await this.#console.query(`RECONNECT ${quoted(name)}`, COMMAND_MS);
-  }
-
-  /** From version 1.24 on. @param id of SHOW CLIENTS */
-  async disconnect(id: number): Promise<void> {
-    await this.#console.query(`KILL_CLIENT ${id}`, COMMAND_MS);
   }
 
   /** Runs a query as a client of the pooler. */
@@ -237,20 +208,24 @@ export class PgBouncer {
     await connection.query('SELECT 1', COMMAND_MS).finally(() => connection.close());
   }
 
-  close(): void {
-    for (const connection of [this.#console, ...this.#forPause]) connection.close();
+  override close(): void {
+    super.close();
+    for (const connection of this.#forPause) connection.close();
   }
 
   #connection(database: string): PoolerConnection {
-    const { url, host } = this.endpoint;
-    return new PoolerConnection(this.#clock, async () => ({
-      // The certificate is checked against the name in the URL.
-      ...clientConfig(url, url.user, database),
-      host,
-      // A function keeps pg from sending PGPASSWORD, which is meant for PostgreSQL.
-      password: (await passwordOf(url)) || missingPassword,
-    }));
+    return connectionTo(this.#clock, this.endpoint, database);
   }
+}
+
+function connectionTo(clock: Clock, { url, host }: Endpoint, database: string): PoolerConnection {
+  return new PoolerConnection(clock, async () => ({
+    // The certificate is checked against the name in the URL.
+    ...clientConfig(url, url.user, database),
+    host,
+    // A function keeps pg from sending PGPASSWORD, which is meant for PostgreSQL.
+    password: (await passwordOf(url)) || missingPassword,
+  }));
 }
 
 async function passwordOf({ user, passwordFile }: PoolerUrl): Promise<string | undefined> {
@@ -261,5 +236,3 @@ async function passwordOf({ user, passwordFile }: PoolerUrl): Promise<string | u
 function missingPassword(): never {
   throw new Error('PgBouncer requires a password; set tenure.pooler_password');
 }
-
-const quoted = (name: string): string => `"${name.replaceAll('"', '""')}"`;

@@ -4,7 +4,7 @@
  * server connection that the client uses, and no setting turns that off. Such a client must log in again.
  */
 import { hasBehavior } from '../base/program-versions.ts';
-import { type Row, sqlState } from '../postgres/sql/session.ts';
+import type { Row } from '../postgres/sql/session.ts';
 import type { Context } from './context.ts';
 import type { Discovery } from './discovery.ts';
 import type { PgBouncer } from './pgbouncer.ts';
@@ -51,7 +51,7 @@ export class Renewal {
       if (!isUnused && !ours.includes(name)) isLeft ||= undecided.includes(name);
       else if (!(await noLoginInProgress(pooler, [name]))) isLeft = true;
       else {
-        await pooler.reconnect(name);
+        await pooler.run('RECONNECT', name);
         // In session mode, a client keeps its server connection, which follows a reload.
         const users = pools.flatMap(({ mode, user }) => (mode === 'session' ? [] : user));
         if (tracks && ours.includes(name)) await this.#noteClients(pooler, name, users);
@@ -83,11 +83,7 @@ export class Renewal {
     const clients = (await pooler.show('CLIENTS')).filter(({ id }) => this.#earlier.has(id ?? ''));
     const servers = (await pooler.show('SERVERS')).filter((one) => one.close_needed === '1');
     const isBusy = ({ link }: Row): boolean => servers.some(({ ptr }) => link && ptr === link);
-    for (const { id } of clients.filter((one) => !isBusy(one)))
-      await pooler.disconnect(Number(id)).catch((error: unknown) => {
-        // The client may have left. If not, the next round finds it again.
-        if (sqlState(error) === null) throw error;
-      });
+    for (const { id } of clients.filter((one) => !isBusy(one))) await pooler.disconnect(Number(id));
     this.#earlier = new Set(clients.flatMap(({ id }) => id ?? []));
   }
 }

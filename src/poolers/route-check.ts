@@ -57,7 +57,7 @@ async function sampleProbe(pooler: PgBouncer, route: Target, samples: number): P
   if (probe === undefined) throw new Error('the route has no probe database');
   const answers: Row[][] = [];
   while (answers.length < samples) {
-    await pooler.reconnect(probe.name);
+    await pooler.run('RECONNECT', probe.name);
     answers.push(await pooler.queryThrough(probe.name, IDENTIFY));
   }
   return answers;

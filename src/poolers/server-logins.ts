@@ -27,8 +27,8 @@ export async function retryLogins(pooler: PgBouncer, names: readonly string[]): 
   if (seconds === 0) return;
   // PgBouncer serves waiting clients between any two commands.
   try {
-    await pooler.set('server_login_retry', 0);
+    await pooler.set({ server_login_retry: 0 });
   } finally {
-    await pooler.set('server_login_retry', seconds);
+    await pooler.set({ server_login_retry: seconds });
   }
 }

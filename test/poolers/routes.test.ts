@@ -62,7 +62,7 @@ it.each([
     const queryThrough = vi.fn(async () => [{ standby: 'f', system_identifier: '7' }]);
     const pooler = {
       databases: async () => [route],
-      reconnect: vi.fn(),
+      run: vi.fn(),
       queryThrough,
       endpoint: { host: '10.0.0.11' },
     };

@@ -6,11 +6,7 @@ import { isOwnName } from '../../config/schema/pools.ts';
 import type { Known } from '../../core/model/known.ts';
 import type { Cluster } from '../../machines/cluster.ts';
 import { readCatalog } from '../../machines/pgbouncer/catalog.ts';
-import {
-  lookupConnection,
-  pgbouncerConnection,
-  show,
-} from '../../machines/pgbouncer/connection.ts';
+import { lookupConnection, pgbouncerConsole } from '../../machines/pgbouncer/connection.ts';
 import { reconnect } from '../../machines/pgbouncer/reconnect.ts';
 import { askStatus } from '../../machines/protocol.ts';
 import type { Machine } from '../../machines/settings.ts';
@@ -90,16 +86,16 @@ async function renewOn(
   host: string,
   { dbname, timeout }: RenewPoolsOptions,
 ): Promise<Outcome> {
-  const admin = pgbouncerConnection(machine, { host, port: machine.ports.pgbouncer }, 'pgbouncer');
+  const admin = pgbouncerConsole(machine, host);
   try {
     // A database has several entries if it has a read route.
-    const entries = await show(admin, 'DATABASES');
+    const entries = await admin.show('DATABASES');
     const isChosen = (name: string): boolean =>
       dbname === undefined
         ? !isOwnName(name)
         : (entries.find((one) => one.name === name)?.database ?? name) === dbname;
     const stale = await awaitStalePasswords(machine, host, isChosen);
-    const chosen = (await show(admin, 'SERVERS')).filter((one) => isChosen(one.database ?? ''));
+    const chosen = (await admin.show('SERVERS')).filter((one) => isChosen(one.database ?? ''));
     const names = [...new Set(chosen.flatMap(({ database }) => database ?? []))];
     if (!stale.known && names.length > 0)
       return {
@@ -115,7 +111,7 @@ async function renewOn(
       clock,
       { limitMs: 1000 * timeout },
       async () =>
-        (await show(admin, 'SERVERS')).filter((one) => isRenewed(one) && one.close_needed === '1'),
+        (await admin.show('SERVERS')).filter((one) => isRenewed(one) && one.close_needed === '1'),
       (rows) => rows.length === 0,
     );
     const remarks = [

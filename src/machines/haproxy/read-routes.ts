@@ -5,7 +5,7 @@
 import { clock } from '../../base/clock.ts';
 import { loginOf } from '../daemon/config.ts';
 import { localAddress } from '../layout.ts';
-import { isPgBouncerOn, pgbouncerConsole, show } from '../pgbouncer/connection.ts';
+import { isPgBouncerOn, pgbouncerConsole } from '../pgbouncer/connection.ts';
 import type { Service } from '../pgbouncer/logins.ts';
 import type { PgBouncerPools } from '../pgbouncer/pools.ts';
 import { reconnect } from '../pgbouncer/reconnect.ts';
@@ -77,7 +77,7 @@ export class ReadRoutes {
     if ((areAllDue || this.#left.length > 0) && processesOf(layout, 'pgbouncer').length > 0) {
       const admin = pgbouncerConsole(this.#machine);
       try {
-        const due = (await show(admin, 'DATABASES'))
+        const due = (await admin.show('DATABASES'))
           .filter(
             (one) =>
               one.port === String(ports.replicas) || one.host === queueHosts(this.#machine).reads,

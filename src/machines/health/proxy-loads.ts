@@ -1,5 +1,5 @@
 import { clock, within } from '../../base/clock.ts';
-import type { PoolerConnection } from '../../postgres/sql/pooler-connection.ts';
+import type { PoolerConsole } from '../../postgres/sql/pooler-console.ts';
 import type { ProxyLoad } from '../../protocol/machine-services.ts';
 import { askHaproxy } from '../haproxy/socket.ts';
 import { isPgBouncerOn, pgbouncerConsole } from '../pgbouncer/connection.ts';
@@ -11,11 +11,11 @@ const FRONTENDS = 'show stat -1 1 -1';
 export class ProxyLoads {
   readonly #machine: Machine;
   /** Stays open, since a login costs more than the queries. */
-  readonly #console: PoolerConnection;
+  readonly #console: PoolerConsole;
 
   constructor(machine: Machine) {
     this.#machine = machine;
-    this.#console = pgbouncerConsole(machine);
+    this.#console = pgbouncerConsole(machine, machine.address, ANSWER_MS);
   }
 
   /** Leaves out a proxy that does not answer. */
@@ -56,10 +56,9 @@ export class ProxyLoads {
   async #pgbouncer(): Promise<ProxyLoad[]> {
     const { layout } = this.#machine;
     if (!isPgBouncerOn(layout)) return [];
-    const lists = await this.#console.query('SHOW LISTS', ANSWER_MS);
-    const config = await this.#console.query('SHOW CONFIG', ANSWER_MS);
+    const lists = await this.#console.show('LISTS');
     const used = Number(lists.find(({ list }) => list === 'used_clients')?.items);
-    const max = Number(config.find(({ key }) => key === 'max_client_conn')?.value);
+    const max = Number((await this.#console.config()).max_client_conn);
     return [{ service: 'pgbouncer', section: null, file: layout.pgbouncer, used, max }];
   }
 }

@@ -6,7 +6,7 @@ import { clock } from '../../base/clock.ts';
 import type { Address } from '../../config/schema/address.ts';
 import { clientConfig } from '../../postgres/sql/connect.ts';
 import { PoolerConnection } from '../../postgres/sql/pooler-connection.ts';
-import type { Row } from '../../postgres/sql/session.ts';
+import { CONSOLE, PoolerConsole } from '../../postgres/sql/pooler-console.ts';
 import { LOOKUP_DATABASE } from '../../protocol/poolers.ts';
 import { type Layout, localAddress } from '../layout.ts';
 import { type Machine, readPasswords, serverTrust } from '../settings.ts';
@@ -38,12 +38,14 @@ export function pgbouncerConnection(
   });
 }
 
-export function pgbouncerConsole(machine: Machine): PoolerConnection {
-  return pgbouncerConnection(
-    machine,
-    { host: machine.address, port: machine.ports.pgbouncer },
-    'pgbouncer',
-  );
+/** @param host of another machine, for its PgBouncer */
+export function pgbouncerConsole(
+  machine: Machine,
+  host = machine.address,
+  timeoutMs = QUERY_MS,
+): PoolerConsole {
+  const server = { host, port: machine.ports.pgbouncer };
+  return new PoolerConsole(pgbouncerConnection(machine, server, CONSOLE), timeoutMs);
 }
 
 /** To the primary, through this machine's HAProxy. A standby site has none, and its own server has the same catalogs. */
@@ -59,28 +61,3 @@ export function lookupConnection(machine: Machine): PoolerConnection {
 /** Whether PgBouncer should be running. */
 export const isPgBouncerOn = ({ pgbouncer, pgbouncerOff, portsClosed }: Layout): boolean =>
   existsSync(pgbouncer) && !existsSync(pgbouncerOff) && !existsSync(portsClosed);
-
-export function show(
-  admin: PoolerConnection,
-  what: 'CLIENTS' | 'CONFIG' | 'DATABASES' | 'LISTS' | 'POOLS' | 'SERVERS' | 'STATS' | 'VERSION',
-): Promise<Row[]> {
-  const ask = (): Promise<Row[]> => admin.query(`SHOW ${what}`, QUERY_MS);
-  // After a restart of PgBouncer, the first attempt finds the connection closed.
-  return ask().catch(ask);
-}
-
-export type Settings = Readonly<Record<string, string>>;
-
-export async function readConfig(
-  admin: PoolerConnection,
-  names: readonly string[],
-): Promise<Settings> {
-  const rows = (await show(admin, 'CONFIG')).filter(({ key }) => names.includes(key ?? ''));
-  return Object.fromEntries(rows.map(({ key, value }) => [key, value]));
-}
-
-/** The values last until the next reload. */
-export async function changeSettings(admin: PoolerConnection, settings: Settings): Promise<void> {
-  for (const [name, value] of Object.entries(settings))
-    await admin.query(`SET ${name} = '${value}'`, QUERY_MS);
-}

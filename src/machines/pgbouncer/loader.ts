@@ -4,11 +4,10 @@ import { clock } from '../../base/clock.ts';
 import { writeIfChanged } from '../../base/files.ts';
 import { hasBehavior, versionIn } from '../../base/program-versions.ts';
 import { logCommand } from '../../base/system-commands.ts';
-import type { PoolerConnection } from '../../postgres/sql/pooler-connection.ts';
+import type { PoolerConsole } from '../../postgres/sql/pooler-console.ts';
 import type { Machine } from '../settings.ts';
 import { OnChange } from '../system/on-change.ts';
 import { withPoolFiles } from './config.ts';
-import { changeSettings, readConfig, show } from './connection.ts';
 import { editInTurn, readSettings } from './ini.ts';
 import { installedVersion } from './new-config.ts';
 import { readUsage } from './peers.ts';
@@ -39,7 +38,7 @@ export class PoolLoader {
   /** The settings that have no effect on this machine. */
   remarks: readonly string[] = [];
   readonly #machine: Machine;
-  readonly #admin: PoolerConnection;
+  readonly #admin: PoolerConsole;
   readonly #reading = new OnChange();
   readonly #writing = new OnChange();
   #facts: PoolFacts | null = null;
@@ -51,7 +50,7 @@ export class PoolLoader {
   /** @param onOversized gets the databases whose busy pools are larger than their new sizes */
   constructor(
     machine: Machine,
-    admin: PoolerConnection,
+    admin: PoolerConsole,
     onOversized: (databases: readonly string[]) => void,
   ) {
     this.#onOversized = onOversized;
@@ -64,9 +63,7 @@ export class PoolLoader {
     const { pgbouncer, pgbouncerDefaults, pgbouncerPools, pgbouncerUsers } = this.#machine.layout;
     this.#runs = runs;
     await this.#reading.run([chosen, runs], [pgbouncer, pgbouncerUsers], async () => {
-      const banner = runs
-        ? (await show(this.#admin, 'VERSION'))[0]?.version
-        : await installedVersion();
+      const banner = runs ? await this.#admin.version() : await installedVersion();
       const version = versionIn(banner ?? '');
       this.#facts = null;
       if (version === null) return;
@@ -144,17 +141,17 @@ export class PoolLoader {
       return (await awaitLogins(admin, limitMs)) || isAwaited || isOverdue;
     }
     if (queue.isCrowded && !isAwaited) return false;
-    const usual = await readConfig(admin, Object.keys(NO_GROWTH));
-    await changeSettings(admin, NO_GROWTH);
+    const usual = await admin.config(Object.keys(NO_GROWTH));
+    await admin.set(NO_GROWTH);
     // The reload undoes the setting.
     if ((await awaitLogins(admin, QUIET_MS.queued)) || isAwaited) return true;
-    await changeSettings(admin, usual);
+    await admin.set(usual);
     return false;
   }
 
   /** Before version 1.25, RELOAD does not report a file that PgBouncer rejects. */
   async #hasLoaded(sizes: Sizes | undefined): Promise<boolean> {
-    const loaded = new Map((await show(this.#admin, 'DATABASES')).map((one) => [one.name, one]));
+    const loaded = new Map((await this.#admin.show('DATABASES')).map((one) => [one.name, one]));
     return [...(sizes?.databases ?? [])].every(
       ([name, { size }]) => name === UNNAMED || loaded.get(name)?.pool_size === String(size),
     );

@@ -7,6 +7,7 @@ import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { clock } from '../../base/clock.ts';
 import type { PoolerConnection } from '../../postgres/sql/pooler-connection.ts';
+import type { PoolerConsole } from '../../postgres/sql/pooler-console.ts';
 import { COPIED_ROLES_QUERY } from '../../postgres/sql/pooler-lookup.ts';
 import type { Row } from '../../postgres/sql/session.ts';
 import { LOOKUP_DATABASE } from '../../protocol/poolers.ts';
@@ -17,13 +18,7 @@ import type { Machine } from '../settings.ts';
 import { OnChange } from '../system/on-change.ts';
 import { processesOf } from '../system/processes.ts';
 import { PGBOUNCER_ROLE, withCorrections, withLookup } from './config.ts';
-import {
-  lookupConnection,
-  pgbouncerConsole,
-  pgbouncerPassword,
-  QUERY_MS,
-  show,
-} from './connection.ts';
+import { lookupConnection, pgbouncerConsole, pgbouncerPassword, QUERY_MS } from './connection.ts';
 import { copiedRolesProblem } from './copied-roles.ts';
 import { editInTurn } from './ini.ts';
 import { ALL_CREDENTIALS, createLookup, databasesWithLookup, dropLookup } from './lookup.ts';
@@ -52,7 +47,7 @@ export class PgBouncerLogins {
   lookupDatabases: string[] | undefined;
   readonly #machine: Machine;
   readonly #service: Service;
-  readonly #console: PoolerConnection;
+  readonly #console: PoolerConsole;
   readonly #primary: PoolerConnection;
   readonly #onChange = new OnChange();
   #copies = false;
@@ -151,7 +146,7 @@ export class PgBouncerLogins {
   /** The running PgBouncer shows which settings its version has, and their values also from included files. */
   async #configure(): Promise<void> {
     const { layout } = this.#machine;
-    const before = await this.#settings();
+    const before = await this.#console.config();
     const original = await readFile(layout.pgbouncer, 'utf8');
     const corrected = withCorrections(original, before);
     if (corrected !== original)
@@ -168,7 +163,7 @@ export class PgBouncerLogins {
     }
     if (text !== original) this.#service.log(`updated ${layout.pgbouncer}`);
     await this.#reload();
-    const settings = await this.#settings();
+    const settings = await this.#console.config();
     this.#copies = settings.auth_query === COPIED_ROLES_QUERY;
     this.lookupDatabases = await this.#usedDatabases(settings);
   }
@@ -179,13 +174,8 @@ export class PgBouncerLogins {
   }: Row): Promise<string[] | undefined> {
     if (!query?.includes(PGBOUNCER_ROLE)) return [];
     if (!name) return undefined;
-    const entries = await this.#console.query('SHOW DATABASES', QUERY_MS);
+    const entries = await this.#console.show('DATABASES');
     return [entries.find((one) => one.name === name)?.database ?? name];
-  }
-
-  async #settings(): Promise<Row> {
-    const rows = await show(this.#console, 'CONFIG');
-    return Object.fromEntries(rows.map(({ key, value }) => [key, value]));
   }
 
   async #copyRoles(roles: readonly Row[]): Promise<void> {

@@ -1,9 +1,9 @@
 /** Reads the consoles of the other machines' PgBouncers, which works whichever release of Tenure they run. */
 import { clock } from '../../base/clock.ts';
-import type { PoolerConnection } from '../../postgres/sql/pooler-connection.ts';
+import type { PoolerConsole } from '../../postgres/sql/pooler-console.ts';
 import type { Entry } from '../registry.ts';
 import type { Machine } from '../settings.ts';
-import { pgbouncerConnection, show } from './connection.ts';
+import { pgbouncerConsole } from './connection.ts';
 import { type PoolerUsage, usageOf } from './usage.ts';
 
 /**
@@ -16,12 +16,12 @@ const ANSWER_MS = 500;
 
 export type Peer = Pick<Entry, 'name' | 'address'>;
 
-export async function readUsage(name: string, admin: PoolerConnection): Promise<PoolerUsage> {
-  return usageOf(name, await show(admin, 'POOLS'), await show(admin, 'DATABASES'));
+export async function readUsage(name: string, admin: PoolerConsole): Promise<PoolerUsage> {
+  return usageOf(name, await admin.show('POOLS'), await admin.show('DATABASES'));
 }
 
 interface Link {
-  readonly admin: PoolerConnection;
+  readonly admin: PoolerConsole;
   reading?: Promise<void> | undefined;
   last?: { readonly usage: PoolerUsage; readonly at: number };
 }
@@ -50,10 +50,7 @@ export class PeerPoolers {
   }
 
   async #readOne({ name, address }: Peer): Promise<PoolerUsage[]> {
-    const server = { host: address, port: this.#machine.ports.pgbouncer };
-    const link = this.#links.get(address) ?? {
-      admin: pgbouncerConnection(this.#machine, server, 'pgbouncer'),
-    };
+    const link = this.#links.get(address) ?? { admin: pgbouncerConsole(this.#machine, address) };
     this.#links.set(address, link);
     if (link.reading === undefined) {
       const answered = new AbortController();

@@ -12,6 +12,7 @@ import { isOwnName, type PoolSettings, poolsSchema } from '../../config/schema/p
 import { parseBoolean } from '../../config/schema/values.ts';
 import type { Known } from '../../core/model/known.ts';
 import type { PoolerConnection } from '../../postgres/sql/pooler-connection.ts';
+import type { PoolerConsole } from '../../postgres/sql/pooler-console.ts';
 import type { MachineHealth, PoolName, PoolShortage } from '../../protocol/machine-services.ts';
 import type { Snapshot } from '../cluster.ts';
 import { hasLoginQueue } from '../haproxy/login-queue.ts';
@@ -20,7 +21,7 @@ import type { Machine } from '../settings.ts';
 import { processesOf } from '../system/processes.ts';
 import { nextTick, TICK_MS } from '../system/tick.ts';
 import { type Catalog, readCatalog } from './catalog.ts';
-import { isPgBouncerOn, lookupConnection, pgbouncerConsole, show } from './connection.ts';
+import { isPgBouncerOn, lookupConnection, pgbouncerConsole } from './connection.ts';
 import { Division, type DivisionInput } from './division.ts';
 import { PoolLoader } from './loader.ts';
 import type { Service } from './logins.ts';
@@ -63,7 +64,7 @@ export class PgBouncerPools {
   health: MachineHealth['pools'];
   readonly #machine: Machine;
   readonly #service: Service;
-  readonly #console: PoolerConnection;
+  readonly #console: PoolerConsole;
   readonly #primary: PoolerConnection;
   readonly #loader: PoolLoader;
   readonly #division: Division;
@@ -141,9 +142,7 @@ export class PgBouncerPools {
   /** Returns after a tick, or when PgBouncer has opened several connections. */
   async #watchConnections(): Promise<void> {
     const count = async (): Promise<number> =>
-      Number(
-        (await show(this.#console, 'LISTS')).find((one) => one.list === 'used_servers')?.items,
-      );
+      Number((await this.#console.show('LISTS')).find((one) => one.list === 'used_servers')?.items);
     let least = await count();
     for (let waited = 0; waited < TICK_MS; waited += WATCH_MS) {
       await clock.wait(WATCH_MS);

@@ -5,17 +5,15 @@
 import { clock } from '../../base/clock.ts';
 import { pollUntil } from '../../base/wait.ts';
 import type { Known } from '../../core/model/known.ts';
-import type { PoolerConnection } from '../../postgres/sql/pooler-connection.ts';
+import type { PoolerConsole } from '../../postgres/sql/pooler-console.ts';
 import type { Row } from '../../postgres/sql/session.ts';
 import type { PoolName } from '../../protocol/machine-services.ts';
-import { identifier } from '../postgres/sql.ts';
-import { QUERY_MS, show } from './connection.ts';
 
 const LOGINS_POLL_MS = 50;
 
 /** @returns whether a moment without a server login has come, in `database` or in any */
 export function awaitLogins(
-  admin: PoolerConnection,
+  admin: PoolerConsole,
   limitMs: number,
   database?: string,
 ): Promise<boolean> {
@@ -24,7 +22,7 @@ export function awaitLogins(
   return pollUntil(
     clock,
     { limitMs, everyMs: LOGINS_POLL_MS },
-    async () => !(await show(admin, 'POOLS')).some(isLoggingIn),
+    async () => !(await admin.show('POOLS')).some(isLoggingIn),
   );
 }
 
@@ -36,7 +34,7 @@ export function awaitLogins(
  * @returns the databases that were left out
  */
 export async function reconnect(
-  admin: PoolerConnection,
+  admin: PoolerConsole,
   names: readonly string[],
   stale: Known<readonly PoolName[]>,
   limitMs = 0,
@@ -46,7 +44,7 @@ export async function reconnect(
   for (const name of names) {
     const canLogIn = stale.known && !stale.value.some(({ database }) => database === name);
     if (canLogIn && (await awaitLogins(admin, deadline - clock.now(), name)))
-      await admin.query(`RECONNECT ${identifier(name)}`, QUERY_MS);
+      await admin.run('RECONNECT', name);
     else left.push(name);
   }
   return left;

@@ -7,15 +7,15 @@
  * connections wait in the kernel's queue, where no handshake begins, and open sessions continue.
  */
 import { clock } from '../../base/clock.ts';
-import { hasBehavior, versionIn } from '../../base/program-versions.ts';
+import { hasBehavior } from '../../base/program-versions.ts';
 import { pollUntil } from '../../base/wait.ts';
-import type { PoolerConnection } from '../../postgres/sql/pooler-connection.ts';
+import type { PoolerConsole } from '../../postgres/sql/pooler-console.ts';
 import type { Row } from '../../postgres/sql/session.ts';
 import { askHaproxy } from '../haproxy/socket.ts';
 import type { Layout } from '../layout.ts';
 import type { Machine } from '../settings.ts';
 import { processesOf } from '../system/processes.ts';
-import { pgbouncerConsole, QUERY_MS, show } from './connection.ts';
+import { pgbouncerConsole } from './connection.ts';
 import { inTurn } from './ini.ts';
 
 /** HAProxy's lowest `maxconn`. The session in which the pools read the catalog takes that one place. */
@@ -24,8 +24,8 @@ const HOLDING = 1;
 const BEGIN_MS = 250;
 const HANDSHAKES_WAIT = { limitMs: 1000, everyMs: 5 };
 
-export function reloadPgBouncer({ layout }: Machine, admin: PoolerConnection): Promise<void> {
-  return protect(layout, admin, () => admin.query('RELOAD', QUERY_MS));
+export function reloadPgBouncer({ layout }: Machine, admin: PoolerConsole): Promise<void> {
+  return protect(layout, admin, () => admin.run('RELOAD'));
 }
 
 /** For work that makes PgBouncer reload by a signal. It is done even if PgBouncer's console does not answer. */
@@ -36,12 +36,11 @@ export async function withoutHandshakes(
   if (processesOf(machine.layout, 'pgbouncer').length === 0) return await signal();
   const admin = pgbouncerConsole(machine);
   try {
-    if (!(await admin.query('SHOW VERSION', QUERY_MS).then(Boolean, () => false)))
-      return await signal();
+    if (!(await admin.version().then(Boolean, () => false))) return await signal();
     await protect(machine.layout, admin, async () => {
       await signal();
       // PgBouncer may answer the first query before it handles the signal.
-      for (const _ of [1, 2]) await show(admin, 'VERSION');
+      for (const _ of [1, 2]) await admin.show('VERSION');
     });
   } finally {
     admin.close();
@@ -50,11 +49,10 @@ export async function withoutHandshakes(
 
 async function protect(
   layout: Layout,
-  admin: PoolerConnection,
+  admin: PoolerConsole,
   reload: () => Promise<unknown>,
 ): Promise<void> {
-  const version = versionIn((await show(admin, 'VERSION'))[0]?.version ?? '');
-  if (!hasBehavior('crashesAtReload', version ?? '')) return void (await reload());
+  if (!hasBehavior('crashesAtReload', await admin.version())) return void (await reload());
   await inTurn(async () => {
     // Without an HAProxy that answers, no handshake begins either.
     const limit = await readLimit(layout).catch(() => null);
@@ -69,9 +67,9 @@ async function protect(
 }
 
 /** Waits for the logins that HAProxy may have accepted already. */
-async function awaitHandshakes(admin: PoolerConnection): Promise<void> {
+async function awaitHandshakes(admin: PoolerConsole): Promise<void> {
   const logins = async (): Promise<Row[]> =>
-    (await show(admin, 'SERVERS')).filter(({ state }) => state === 'new');
+    (await admin.show('SERVERS')).filter(({ state }) => state === 'new');
   const earlier = new Set((await logins()).map(({ local_port: port }) => port));
   if (earlier.size === 0) return;
   const begunBy = clock.now() + BEGIN_MS;

@@ -17,7 +17,7 @@ export async function tellPgBouncer(
 ): Promise<void> {
   if (processesOf(machine.layout, 'pgbouncer').length === 0) return;
   const admin = pgbouncerConsole(machine);
-  await admin.query(command, COMMAND_MS).catch(() => undefined);
+  await admin.run(command).catch(() => undefined);
   admin.close();
 }
 

@@ -1,12 +1,9 @@
 /** Finds the pools that have become unusable, and renews them without being asked. */
 import { clock } from '../../base/clock.ts';
 import type { Known } from '../../core/model/known.ts';
-import type { PoolerConnection } from '../../postgres/sql/pooler-connection.ts';
-import { sqlState } from '../../postgres/sql/session.ts';
+import type { PoolerConsole } from '../../postgres/sql/pooler-console.ts';
 import type { PoolName } from '../../protocol/machine-services.ts';
-import { identifier } from '../postgres/sql.ts';
 import type { Catalog } from './catalog.ts';
-import { QUERY_MS, show } from './connection.ts';
 import { reconnect } from './reconnect.ts';
 import { SpoiltPools } from './spoilt-pools.ts';
 import { type Disconnection, StalePasswords, toDisconnect } from './stale-passwords.ts';
@@ -16,14 +13,14 @@ import type { PoolUsage } from './usage.ts';
 const LOGINS_MS = 300;
 
 export class PoolUpkeep {
-  readonly #admin: PoolerConnection;
+  readonly #admin: PoolerConsole;
   readonly #log: (line: string) => void;
   readonly #spoilt = new SpoiltPools();
   readonly #passwords = new StalePasswords();
   /** The databases that wait for a RECONNECT, with the reason to log. */
   readonly #due = new Map<string, string | null>();
 
-  constructor(admin: PoolerConnection, log: (line: string) => void) {
+  constructor(admin: PoolerConsole, log: (line: string) => void) {
     this.#admin = admin;
     this.#log = log;
   }
@@ -35,10 +32,10 @@ export class PoolUpkeep {
   /** @param pools those of the applications */
   async step(pools: readonly PoolUsage[], catalog: Catalog): Promise<void> {
     const hasServers = pools.some(({ servers }) => servers > 0);
-    const servers = hasServers ? await show(this.#admin, 'SERVERS') : [];
+    const servers = hasServers ? await this.#admin.show('SERVERS') : [];
     const changed = this.#passwords.changedRoles(catalog.salts);
     if (changed.length + this.stalePasswords.length > 0) {
-      const clients = await show(this.#admin, 'CLIENTS');
+      const clients = await this.#admin.show('CLIENTS');
       this.#passwords.follow(changed, { clients, servers });
       // A client in session mode keeps its server connection, and is left alone. Any other pool gets one step in which
       // a client may log in by itself, before one is disconnected.
@@ -81,23 +78,10 @@ export class PoolUpkeep {
   }
 
   async #disconnect({ database, role, id }: Disconnection): Promise<void> {
-    const ask = (command: string): Promise<unknown> => this.#admin.query(command, QUERY_MS);
     const whom = id === undefined ? 'the idle clients' : 'an idle client';
     this.#log(
       `disconnecting ${whom} of ${role} in ${database}: the role's password was set, and PgBouncer needs a new login`,
     );
-    if (id !== undefined) {
-      await ask(`KILL_CLIENT ${id}`).catch((error: unknown) => {
-        // The client may have left.
-        if (sqlState(error) === null) throw error;
-      });
-      return;
-    }
-    try {
-      await ask(`KILL ${identifier(database)}`);
-    } finally {
-      // KILL also pauses the database.
-      await ask(`RESUME ${identifier(database)}`);
-    }
+    await (id === undefined ? this.#admin.disconnectAll(database) : this.#admin.disconnect(id));
   }
 }

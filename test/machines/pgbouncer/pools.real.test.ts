@@ -44,9 +44,9 @@ describe('the pools of a cluster', { timeout: 240_000 }, () => {
   }, 400_000);
   afterAll(() => lab?.close());
 
-  async function show(machine: TestMachine, what: string) {
-    const admin = pgbouncerConsole(await readMachine(machine.layout));
-    return await admin.query(`SHOW ${what}`, 20_000).finally(() => admin.close());
+  async function show(machine: TestMachine, what: 'CONFIG' | 'DATABASES' | 'POOLS') {
+    const admin = pgbouncerConsole(await readMachine(machine.layout), undefined, 20_000);
+    return await admin.show(what).finally(() => admin.close());
   }
   const entryOn = async (machine: TestMachine, name: string) =>
     (await show(machine, 'DATABASES')).find((one) => one.name === name);

@@ -2,7 +2,7 @@
 import { appendFileSync } from 'node:fs';
 import pg from 'pg';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { pgbouncerConsole, show } from '../../../src/machines/pgbouncer/connection.ts';
+import { pgbouncerConsole } from '../../../src/machines/pgbouncer/connection.ts';
 import { reloadPgBouncer } from '../../../src/machines/pgbouncer/reload.ts';
 import { readMachine } from '../../../src/machines/settings.ts';
 import { processesOf } from '../../../src/machines/system/processes.ts';
@@ -59,7 +59,7 @@ describe('the pools of a cluster', { timeout: 180_000 }, () => {
     for (const one of all()) {
       const { admin } = await consoleOf(one);
       const entry = async () =>
-        (await show(admin, 'DATABASES')).find(({ name }) => name === database);
+        (await admin.show('DATABASES')).find(({ name }) => name === database);
       await expect
         .poll(async () => Number((await entry())?.max_connections), SOON)
         .toBeGreaterThan(0);
@@ -153,7 +153,7 @@ describe('the pools of a cluster', { timeout: 180_000 }, () => {
       ]);
       const { admin } = await consoleOf(one);
       const lifetime = async () =>
-        (await show(admin, 'CONFIG')).find(({ key }) => key === 'server_lifetime')?.value;
+        (await admin.show('CONFIG')).find(({ key }) => key === 'server_lifetime')?.value;
       await expect.poll(lifetime, SOON).toBe('3600');
     }
   });

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { reconnect } from '../../../src/machines/pgbouncer/reconnect.ts';
-import type { PoolerConnection } from '../../../src/postgres/sql/pooler-connection.ts';
+import { PoolerConsole } from '../../../src/postgres/sql/pooler-console.ts';
 import { known, UNKNOWN } from '../../ctl/doctor/facts.ts';
 
 it.each([
@@ -18,7 +18,7 @@ it.each([
     if (sql !== 'SHOW POOLS') sent.push(sql);
     return [{ database: 'wiki', sv_login: '1' }];
   };
-  const admin = { query } as unknown as PoolerConnection;
+  const admin = new PoolerConsole({ query, close: () => undefined }, 1000);
   expect(await reconnect(admin, ['crm', 'shop', 'wiki'], stale)).toEqual(left);
   expect(sent).toEqual(commands);
 });
