@@ -192,5 +192,3 @@ export function mayBePrimary(facts: Facts, name: string): boolean {
 
 /** The host of a URL or of host:port. */
 export const hostIn = (address = ''): string => address.replace(/^\w+:\/\/|:\d+$|[[\]]/g, '');
-
-export const megabytes = (bytes: number): string => `${Math.round(bytes / 1024 ** 2)} MB`;

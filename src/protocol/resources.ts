@@ -1,4 +1,5 @@
 /** What a member can run out of: disk space, transaction IDs and connections. */
+import prettyBytes from 'pretty-bytes';
 import { z } from 'zod';
 import type { Known } from '../core/model/known.ts';
 import { reserveStatus } from './disk-reserve.ts';
@@ -144,9 +145,9 @@ export type Limits = Parsed<typeof limits>;
 export type UnwritableDatabase = Parsed<typeof unwritableDatabase>;
 export type Resources = Parsed<typeof resources>;
 
+/** In PostgreSQL's units, which are multiples of 1024 with the names kB, MB and GB. */
 export function sizeText(bytes: number): string {
-  const gigabytes = bytes / 1024 ** 3;
-  return gigabytes >= 1 ? `${gigabytes.toFixed(1)} GB` : `${Math.round(gigabytes * 1024)} MB`;
+  return prettyBytes(bytes, { binary: true }).replace('KiB', 'kB').replace('iB', 'B');
 }
 
 export function holderText({ kind, name, bytes, tables = [] }: SpaceHolder): string {

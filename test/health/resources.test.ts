@@ -68,7 +68,7 @@ it.each<[string, Changes, RegExp]>([
         resources: { disks: disks(['data'], [{ kind: 'other', name: '/', bytes: 97 * GB }]) },
       },
     },
-    /^warning disk.space .*\(data, etcd\) is 97% full.*in 3 hours.*\(90.0 GB\); etcd's data.*$/,
+    /^warning disk.space .*\(data, etcd\) is 97% full.*in 3 hours.*\(90 GB\); etcd's data.*$/,
   ],
   ['an age that autovacuum has just reached', aged(2.1e8), /^$/],
   ["a remote standby's feedback", aged(4e8, [FEEDBACK]), /^warning wraparound.xid .*standby far/],

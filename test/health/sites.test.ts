@@ -40,7 +40,7 @@ it('shows what only each site has after a split, and one command for each choice
 it('does not take WAL that could not be read for WAL without commits', () => {
   const unread = { bytes: 900, commits: { count: 0, complete: false, times: [] } };
   expect(findingOf(linked({ split: { here: unread, there: { bytes: 0 } } }))?.problem).toMatch(
-    /Only demo has 1 MB of WAL.* west has no commit of its own/,
+    /Only demo has 900 B of WAL.* west has no commit of its own/,
   );
 });
 

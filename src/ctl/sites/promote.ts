@@ -4,7 +4,6 @@ import { messageOf } from '../../base/errors.ts';
 import { pollUntil } from '../../base/wait.ts';
 import { synchronousModeOf } from '../../core/model/settings.ts';
 import { splitText } from '../../health/checks/sites.ts';
-import { megabytes } from '../../health/facts.ts';
 import { compareSites } from '../../machines/sites/inspect.ts';
 import { STOPPED_SECTION } from '../../machines/sites/link-keys.ts';
 import { findOtherPrimary } from '../../machines/sites/other-primary.ts';
@@ -13,6 +12,7 @@ import { COMMANDS } from '../../machines/sites/roles.ts';
 import type { Exchange } from '../../machines/sites/watch.ts';
 import { CtlError } from '../../procedures/errors.ts';
 import type { Session } from '../../procedures/session.ts';
+import { sizeText } from '../../protocol/resources.ts';
 import { commandAuthor } from '../config/author.ts';
 import { exchange, otherSession, type Sites, takeTransition } from './access.ts';
 import { changeRole } from './cluster-role.ts';
@@ -40,7 +40,7 @@ function writableRefusal({ site: { other } }: Sites, primary: string, follows: b
 
 export function lossLines({ status, own }: Pick<Exchange, 'status' | 'own'>): string[] {
   const { name, completeUntil, lossSeconds, lagBytes, why } = status;
-  const lacking = lagBytes ? ` At the last contact it lacked ${megabytes(lagBytes)} of WAL.` : '';
+  const lacking = lagBytes ? ` At the last contact it lacked ${sizeText(lagBytes)} of WAL.` : '';
   if (!own.following || status.state === 'needs-rejoin')
     return [`This site does not follow ${name}, and lacks all that ${name} has committed since.`];
   return [

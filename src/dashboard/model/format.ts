@@ -1,16 +1,14 @@
 /** Values as text. A missing value reads "unknown", never zero. */
+import prettyBytes from 'pretty-bytes';
 
 export const UNKNOWN = 'unknown';
-
-const BYTE_UNITS = ['B', 'kB', 'MB', 'GB', 'TB'];
 
 const rounded = (value: number): number => Number(value.toFixed(value < 100 ? 1 : 0));
 
 /** In PostgreSQL's units, which are multiples of 1024. */
 export function bytes(value: number | null | undefined): string {
   if (value === null || value === undefined) return UNKNOWN;
-  const power = Math.min(Math.floor(Math.log2(Math.max(value, 1)) / 10), BYTE_UNITS.length - 1);
-  return `${rounded(value / 1024 ** power)} ${BYTE_UNITS[power]}`;
+  return prettyBytes(value, { binary: true }).replace('KiB', 'kB').replace('iB', 'B');
 }
 
 export function duration(ms: number | null): string {

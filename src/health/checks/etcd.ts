@@ -6,11 +6,11 @@ import { serviceCommand, sudo } from '../../base/system-commands.ts';
 import { SLOW_FSYNC_MS } from '../../core/model/etcd-leader.ts';
 import { renewalTimeoutMs } from '../../core/model/timing.ts';
 import type { Diagnostics, EtcdEndpointFacts } from '../../protocol/diagnostics.ts';
+import { sizeText } from '../../protocol/resources.ts';
 import {
   diagnosed,
   type Facts,
   hasOwnEtcd,
-  megabytes,
   need,
   ownTimeout,
   type Results,
@@ -206,7 +206,7 @@ function* checkStorage(facts: Facts, { url, status, metrics }: EtcdEndpointFacts
       subject: url,
       severity: share >= QUOTA_SHARE.error ? 'error' : 'warning',
       member: null,
-      problem: `The database of ${url} uses ${Math.round(100 * share)}% of its quota of ${megabytes(quotaBytes)}.`,
+      problem: `The database of ${url} uses ${Math.round(100 * share)}% of its quota of ${sizeText(quotaBytes)}.`,
       impact: 'At its quota etcd rejects writes, so no failover or switchover is possible.',
       remedy: [...reclaim(facts, url), step('Run etcd with --auto-compaction-retention.')],
     };

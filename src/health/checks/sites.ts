@@ -1,15 +1,8 @@
 /** The link to the other site of `tenurectl init --standby-of`. */
 import { sudo } from '../../base/system-commands.ts';
 import type { OtherSite, OwnWal } from '../../protocol/other-site.ts';
-import {
-  diagnosticsOf,
-  type Facts,
-  type Finding,
-  megabytes,
-  need,
-  type Results,
-  step,
-} from '../facts.ts';
+import { sizeText } from '../../protocol/resources.ts';
+import { diagnosticsOf, type Facts, type Finding, need, type Results, step } from '../facts.ts';
 import type { FindingKinds } from '../finding-kind.ts';
 import { shell, withOptions } from '../remedies.ts';
 
@@ -69,7 +62,7 @@ function ownText(scope: string, { bytes, commits }: OwnWal): string {
   if (bytes === 0 || (commits?.count === 0 && commits.complete))
     return `${scope} has no commit of its own.`;
   if (!commits?.count)
-    return `Only ${scope} has ${megabytes(Math.max(bytes, 1024 ** 2))} of WAL, whose commits were not counted.`;
+    return `Only ${scope} has ${sizeText(bytes)} of WAL, whose commits were not counted.`;
   const { count, complete, times } = commits;
   return `Only ${scope} has ${complete ? '' : 'at least '}${count} ${count === 1 ? 'commit' : 'commits'}, from ${times[0]} to ${times[1]}.`;
 }
@@ -140,7 +133,7 @@ function findingOf(facts: Facts, site: OtherSite): Pick<Finding, 'id' | 'impact'
       remedy: [step(`On a database machine of ${standby}`, at(standby, 'rejoin-site'))],
     };
   const loss = lossSeconds === null ? 'its latest commits' : `up to ${lossSeconds} s of commits`;
-  const kept = lagBytes ? ` (${megabytes(lagBytes)} at the last count)` : '';
+  const kept = lagBytes ? ` (${sizeText(lagBytes)} at the last count)` : '';
   return {
     id: 'sites.link-stalled',
     impact: `The loss of ${primary} would cost ${loss}. It keeps their WAL${kept} until max_slot_wal_keep_size is reached; ${standby} then needs a clone.`,

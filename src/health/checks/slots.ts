@@ -5,10 +5,10 @@ import { isLasting } from '../../core/slots/consumer-slots.ts';
 import { IDLE_SLOT_BYTES } from '../../core/slots/idle-slots.ts';
 import type { SlotStatus } from '../../protocol/cluster-status.ts';
 import { SLOT_WAS_LOST, UNUSABLE_LOGICAL_SLOT } from '../../protocol/problem-texts.ts';
+import { sizeText } from '../../protocol/resources.ts';
 import {
   diagnosticsOf,
   type Facts,
-  megabytes,
   need,
   type Results,
   type Step,
@@ -128,7 +128,7 @@ function* checkSlot(
       subject: name,
       severity: fillsDisk ? 'error' : 'warning',
       member,
-      problem: `Replication slot ${name} is inactive and retains ${megabytes(retainedBytes)} of WAL${fillsDisk ? `; ${megabytes(freeBytes)} are free` : ''}.`,
+      problem: `Replication slot ${name} is inactive and retains ${sizeText(retainedBytes)} of WAL${fillsDisk ? `; ${sizeText(freeBytes)} are free` : ''}.`,
       impact: 'pg_wal grows until max_slot_wal_keep_size is reached or the disk is full.',
       remedy,
     };

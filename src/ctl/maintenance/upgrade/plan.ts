@@ -14,6 +14,7 @@ import {
 } from '../../../core/model/upgrade.ts';
 import { shell } from '../../../health/remedies.ts';
 import { liveMember, whyUnready } from '../../../procedures/members.ts';
+import { sizeText } from '../../../protocol/resources.ts';
 import type { PlannedOutdated, Replication, UpgradeCheck } from '../../../protocol/upgrade.ts';
 import { knownLogicalSlots } from '../../sites/logical-slots.ts';
 import { otherSiteNotes } from '../../sites/other-site.ts';
@@ -252,7 +253,7 @@ function steps(
         ]),
     ...(cloned.length > 0
       ? [
-          `Clone ${cloned.join(', then ')} (${megabytes(primary)} MB). A standby serves no reads until it is cloned.`,
+          `Clone ${cloned.join(', then ')} (${sizeText(primary.bytes)}). A standby serves no reads until it is cloned.`,
         ]
       : []),
     'Rebuild the statistics in stages.',
@@ -269,8 +270,6 @@ function steps(
     'The daemons carry this out, and go on if the command is interrupted.',
   ];
 }
-
-const megabytes = ({ bytes }: Pick<Server, 'bytes'>): number => Math.ceil(bytes / 1024 ** 2);
 
 function* collationLines({ collations }: Server): Generator<string> {
   for (const change of collations) {
@@ -291,7 +290,7 @@ function* outdatedLines({ outdated }: Server, version: number): Generator<string
 
 function* dependentLines(change: Omit<PlannedOutdated, 'values'>): Generator<string> {
   const { indexes, conditions } = change;
-  if (indexes.length > 0) yield `  Indexes (${megabytes(change)} MB): ${indexes.join(', ')}`;
+  if (indexes.length > 0) yield `  Indexes (${sizeText(change.bytes)}): ${indexes.join(', ')}`;
   if (conditions.length > 0) yield `  The rows must still meet ${conditions.join(', ')}`;
 }
 
@@ -317,7 +316,7 @@ function* consequences(
     yield 'Without a standby there is no rollback: only a backup leads back to the old version.';
     return;
   }
-  const seconds = CLONE_START_SECONDS + Math.ceil(megabytes(primary) / CLONE_MB_PER_SECOND);
+  const seconds = CLONE_START_SECONDS + Math.ceil(primary.bytes / 1024 ** 2 / CLONE_MB_PER_SECOND);
   const linking = CLONE_START_SECONDS + primary.schema.databases * LINK_SECONDS_PER_DATABASE;
   const duration = links
     ? `until ${links[0]} is linked: about ${estimate(linking)}`

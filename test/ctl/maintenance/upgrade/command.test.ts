@@ -63,7 +63,7 @@ describe('the plan of an upgrade', () => {
     const scene = await sceneWith({ n2: noRoom });
     await scene.change('config', { synchronous_mode_strict: true });
     expect(await upgrade(scene, '--to', '17', '--dry-run')).toBe('ok');
-    expect(scene.person.output).toContain('Clone n2, then n3 (5000 MB)');
+    expect(scene.person.output).toContain('Clone n2, then n3 (4.88 GB)');
     expect(scene.person.output).toContain(
       'until n2 is cloned: about 55 s at 100 MB/s.\nIn strict mode, commits wait for all that time.\nn3 keeps',
     );
