@@ -11,7 +11,7 @@ export function matching<T>(
   namesOf: (candidate: T) => readonly string[],
 ): T[] {
   const found = (patterns ?? []).flatMap((pattern) => {
-    const parts = pattern.split('*').map((part) => part.replace(/[$()+.?[\\\]^{|}]/g, '\\$&'));
+    const parts = pattern.split('*').map((part) => RegExp.escape(part));
     const expression = new RegExp(`^${parts.join('.*')}$`, 's');
     const matches = candidates.filter((one) => namesOf(one).some((name) => expression.test(name)));
     if (matches.length === 0) throw new Error(`${option} ${pattern} matches nothing in the source`);

@@ -57,7 +57,7 @@ function spelledOut(error: Error): Record<string, unknown> {
 
 /** A short alphabetic secret matches only whole words, so that `postgres` does not mask `postgresql`. */
 function patternOf(secret: string): string {
-  const escaped = secret.replace(/[.*+?^${}()|[\]\\/-]/g, '\\$&');
+  const escaped = RegExp.escape(secret);
   const wordLike = /^\w+$/.test(secret) && secret.length < 12;
   return wordLike ? `(?<!\\w)${escaped}(?!\\w)` : escaped;
 }

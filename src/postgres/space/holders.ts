@@ -81,7 +81,7 @@ async function directoriesOf({ places: { dataDir, stateDir, wal } }: Parts): Pro
 }
 
 async function setAsideBeside(path: string): Promise<Directory[]> {
-  const own = basename(path).replace(/\W/g, '\\$&');
+  const own = RegExp.escape(basename(path));
   const suffix = String.raw`((tenure|upgrade|restore|failed)\.)?(aside-|left-over\.|failed$)`;
   return await entriesOf('aside', dirname(path), new RegExp(`^${own}\\.${suffix}`));
 }
