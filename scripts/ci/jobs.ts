@@ -31,7 +31,8 @@ const real = (names: string): string[] =>
 
 /** The code that reads formats and catalogs which differ between the major versions. */
 const FORMATS = `postgres/life postgres/wal/controlbytes postgres/process/conflict
-  postgres/conf/held-values postgres/replication/slot-state health/queries health/transactions`;
+  postgres/conf/held-values postgres/replication/slot-state health/queries health/transactions
+  postgres/discarded/summary`;
 /** Set-up with `init` and `join`, an upgrade and a switchover. */
 const SET_UP = 'machines/setup/postgres-version';
 

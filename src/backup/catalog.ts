@@ -17,6 +17,7 @@ export const ANNOTATIONS = {
   cluster: 'tenure-cluster',
   damage: 'tenure-damage',
   damagedWal: 'tenure-damaged-wal',
+  verified: 'tenure-verified',
 } as const;
 
 export interface Backup {
@@ -43,6 +44,8 @@ export interface Backup {
   readonly damage: string | null;
   /** Archived segments that the last verification could not read. */
   readonly damagedWal: readonly string[];
+  /** When a verification last restored it and found no damage, epoch ms. */
+  readonly verifiedAt?: number | undefined;
 }
 
 export const isClean = ({ hasPageErrors, damage }: Backup): boolean =>
@@ -146,6 +149,7 @@ function databaseOf(info: Info, system: Info['db'][number]): Database {
         hasPageErrors: one.error === true,
         damage: one.annotation?.[ANNOTATIONS.damage] ?? null,
         damagedWal: one.annotation?.[ANNOTATIONS.damagedWal]?.split(' ') ?? [],
+        verifiedAt: Date.parse(one.annotation?.[ANNOTATIONS.verified] ?? '') || undefined,
       };
     }),
   };

@@ -40,13 +40,20 @@ const COMMITS_VIEW = `CREATE SCHEMA tenure_discarded;
 /** The repository has no backup to which the kept WAL could be applied. */
 export class NoBackup extends Error {}
 
+export interface DiscardedCopy {
+  readonly socketDir: string;
+  readonly commits: number;
+  /** The backup from which it was restored. */
+  readonly label: string;
+}
+
 export interface DiscardedRequest {
   readonly config: Config;
   readonly tool: PgBackRest;
   readonly record: DiscardedRecord;
   /** The only backup to consider. */
   readonly label: string | undefined;
-  readonly onReady: (copy: { readonly socketDir: string; readonly commits: number }) => void;
+  readonly onReady: (copy: DiscardedCopy) => Promise<void>;
 }
 
 /** Serves the copy until the task's signal, and then deletes it. It only reads the repository. */
@@ -87,7 +94,7 @@ export async function serveDiscarded(outer: Task, request: DiscardedRequest): Pr
         await finishCopy(task, connect, config.postgresql.database, record.wal.endLsn);
         await list.addPrepared(connect, config.postgresql.database);
         isReady = true;
-        onReady({ socketDir, commits: list.count() });
+        await onReady({ socketDir, commits: list.count(), label: plan.backup.label });
         if (!task.signal.aborted) await once(task.signal, 'abort');
       },
     });

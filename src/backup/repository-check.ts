@@ -81,16 +81,18 @@ function fileList(files: readonly string[]): string {
 }
 
 /** Stores the findings in the repository, where `list`, `restore` and the retention see them. */
-export async function recordDamage(
+export async function recordFindings(
   task: Task,
   tool: PgBackRest,
   before: Backup,
-  { damage, damagedWal }: Pick<Backup, 'damage' | 'damagedWal'>,
+  { damage, damagedWal, verifiedAt }: Pick<Backup, 'damage' | 'damagedWal' | 'verifiedAt'>,
 ): Promise<void> {
+  const timeText = (at?: number): string => (at === undefined ? '' : new Date(at).toISOString());
   // An empty value removes the annotation.
   const changes = [
     [ANNOTATIONS.damage, before.damage ?? '', damage ?? ''],
     [ANNOTATIONS.damagedWal, before.damagedWal.join(' '), damagedWal.join(' ')],
+    [ANNOTATIONS.verified, timeText(before.verifiedAt), timeText(verifiedAt)],
   ].flatMap(([key, old, value]) => (old === value ? [] : [`--annotation=${key}=${value}`]));
   if (changes.length > 0) await tool.run(task, ['annotate', ...changes], { set: before.label });
 }

@@ -1,9 +1,12 @@
 /** Reads and changes `tenure/backup`. Every write compares the revision, so only one member gets a job. */
+
+import { messageOf } from '../base/errors.ts';
 import { decodeJson } from '../base/json-file.ts';
 import type { Repo } from '../config/schema/backup.ts';
 import type { Keys } from '../store/codec/keys.ts';
 import type { KeyValueStore } from '../store/keyvalue.ts';
-import { type State, stateSchema } from './state.ts';
+import { withRestore } from './last-restored.ts';
+import { type Restore, type State, stateSchema } from './state.ts';
 
 const CALL = { timeoutMs: 10_000 };
 const MAX_CONFLICTS = 10;
@@ -58,6 +61,13 @@ export class StateKey {
       if (succeeded) return after;
     }
     throw new Error(`${key} keeps changing in etcd`);
+  }
+
+  /** Never rejects, because the restore has succeeded all the same. */
+  async noteRestore(restore: Restore, warn: (text: string) => void): Promise<void> {
+    await this.update((state) => withRestore(state, restore)).catch((error: unknown) =>
+      warn(`cannot record that backup ${restore.label} was restored: ${messageOf(error)}`),
+    );
   }
 
   watch(onChange: () => void): { stop(): void } {

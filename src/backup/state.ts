@@ -75,6 +75,9 @@ const result = z.object({
   warnings,
 });
 
+/** `by` says what restored the backup, such as `restore in place`. */
+const restore = backup.extend({ by: z.string() });
+
 export const stateSchema = z.object({
   /** When backups were first configured, or the cluster was last upgraded. */
   since: z.number(),
@@ -91,6 +94,8 @@ export const stateSchema = z.object({
   newest: backup.nullable(),
   newestFull: backup.nullable(),
   verified: backup.extend({ verifiedAt: z.number() }).nullable(),
+  /** The latest restores other than verifications, oldest first. */
+  restores: z.array(restore).optional(),
   /** A value that this release cannot read must not invalidate the rest. */
   recovery: (recoveryStatus() as z.ZodType<RecoveryStatus>).optional().catch(undefined),
   job: job.nullable(),
@@ -103,6 +108,7 @@ export const stateSchema = z.object({
 
 export type State = z.infer<typeof stateSchema>;
 export type Job = z.infer<typeof job>;
+export type Restore = z.infer<typeof restore>;
 export type Kind = Job['kind'];
 export type Attempt = z.infer<typeof attempt>;
 export type Endpoint = z.infer<typeof endpoint>;

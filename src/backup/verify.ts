@@ -20,7 +20,7 @@ import { planRecovery, type RecoveryPlan, replay, restoreFiles } from './recover
 import {
   type Report,
   readAllFiles,
-  recordDamage,
+  recordFindings,
   reportOn,
   withReport,
 } from './repository-check.ts';
@@ -159,7 +159,8 @@ async function testRestore(
   }
   const places = [...damage].map(([file, fault]) => `${file} (${fault.slice(0, FAULT_LENGTH)})`);
   const found = places.length === 0 ? null : someOf(places, 2).replaceAll(/\p{Cc}/gu, ' ');
-  await record(outer, tool, backup, { ...backup, damage: found });
+  const verifiedAt = found === null ? outer.clock.wall().getTime() : backup.verifiedAt;
+  await record(outer, tool, backup, { ...backup, damage: found, verifiedAt });
   return found && damageText(backup, found);
 }
 
@@ -178,7 +179,7 @@ async function recordAll(
 
 /** A repository that cannot be written must not hide the result. */
 async function record(task: Task, tool: PgBackRest, before: Backup, after: Backup): Promise<void> {
-  await recordDamage(task, tool, before, after).catch((error: unknown) =>
+  await recordFindings(task, tool, before, after).catch((error: unknown) =>
     task.warn?.(`cannot record the state of backup ${before.label}: ${messageOf(error)}`),
   );
 }

@@ -13,6 +13,7 @@ import { type EditTools, editConfig, revertConfig, showConfig } from './config-c
 import { withConfirmedWrites } from './confirmed-writes.ts';
 import { FORMATS, type Format, formatOption } from './formats.ts';
 import { groupCommands } from './help-groups.ts';
+import { history } from './history.ts';
 import { addImport } from './import/arguments.ts';
 import type { RunImport } from './import/command.ts';
 import type { Globals, Inputs } from './inputs.ts';
@@ -46,7 +47,7 @@ import type { PromoteOptions } from './sites/promote.ts';
 import type { RejoinOptions } from './sites/rejoin.ts';
 import type { RemoveOptions } from './sites/remove.ts';
 import type { SiteOptions } from './sites/switchover-site.ts';
-import { dsn, history, type ListOptions, list, version } from './status-commands.ts';
+import { dsn, type ListOptions, list, version } from './status-commands.ts';
 import { type HandoverOptions, handOver } from './switchover.ts';
 import { dryRun } from './switchover-plan.ts';
 import { addTokens } from './tokens/arguments.ts';

@@ -7,12 +7,9 @@ import { CtlError } from '../procedures/errors.ts';
 import type { Done, Session } from '../procedures/session.ts';
 import type { Terminal } from '../procedures/terminal.ts';
 import { otherSiteLine } from '../protocol/other-site.ts';
-import { recordedCauses } from './failover-causes.ts';
-import { type Format, printRows } from './formats.ts';
 import { addressOf, checkChoice, type MemberChoice } from './member-selection.ts';
 import { type ListFormat, printMembers } from './member-table.ts';
 import { otherSiteOf } from './sites/other-site.ts';
-import type { Column } from './table.ts';
 import { bestStatus, verdictLines } from './verdict.ts';
 
 const DEFAULT_WATCH_SECONDS = 2;
@@ -90,27 +87,6 @@ function missing(): never {
 export function timestamp(now: Date): string {
   const local = new Date(now.getTime() - now.getTimezoneOffset() * 60_000).toISOString();
   return local.replace('T', ' ').replace('Z', '');
-}
-
-const HISTORY: readonly Column[] = [
-  { title: 'TL', right: true },
-  { title: 'LSN', right: true },
-  { title: 'Reason' },
-  { title: 'Timestamp' },
-  { title: 'New Leader' },
-];
-
-export async function history({ store, terminal }: Session, format: Format): Promise<void> {
-  const entries = (await store.read()).history ?? [];
-  const causeOf = recordedCauses(store.failovers?.value ?? null);
-  const rows = entries.map(({ timeline, switchLsn, reason, at = '', leader = '' }) => [
-    timeline,
-    switchLsn,
-    causeOf(timeline, switchLsn) ?? reason,
-    at,
-    leader,
-  ]);
-  printRows(terminal, format, HISTORY, rows);
 }
 
 export async function dsn({ store, terminal }: Session, choice: MemberChoice): Promise<void> {

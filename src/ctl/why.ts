@@ -179,8 +179,9 @@ function actionLines(status: ClusterStatus | null): string[] {
 function discardedLines(status: ClusterStatus | null): string[] {
   return (status?.members ?? []).flatMap(({ name, discarded = [] }) =>
     discarded.flatMap((found) => {
-      const { title, detail, command } = discardedText(name, found);
-      return [`Discarded: ${title}`, `  ${detail}`, ...(command === null ? [] : [`  ${command}`])];
+      const { title, tables, detail, command } = discardedText(name, found);
+      const lines = [...tables, detail, ...(command === null ? [] : [command])];
+      return [`Discarded: ${title}`, ...lines.map((line) => `  ${line}`)];
     }),
   );
 }

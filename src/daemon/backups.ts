@@ -1,6 +1,7 @@
 /** Loads and runs a backup service for each repository of `tenure.backup`. */
 import type { LocalWork } from '../backup/local-work.ts';
 import type { BackupService } from '../backup/service.ts';
+import type { StateKey } from '../backup/state-key.ts';
 import { type Clock, within } from '../base/clock.ts';
 import { messageOf } from '../base/errors.ts';
 import type { Log } from '../base/log/log.ts';
@@ -34,6 +35,7 @@ interface Repository {
   config: Config;
   readonly work: LocalWork;
   readonly service: BackupService;
+  readonly key: StateKey;
 }
 
 export class Backups {
@@ -122,7 +124,7 @@ export class Backups {
       dataDir: initial.postgresql.data_dir,
       other: () => other()?.service,
     });
-    const own: Repository = { config: initial, work, service };
+    const own: Repository = { config: initial, work, service, key };
     const closed = new AbortController();
     void service.run().finally(() => closed.abort());
     void new RecoveryWatch(
@@ -140,7 +142,15 @@ export class Backups {
 
   async planReplica(request: PlanRequest): Promise<ReplicaPlan> {
     const { planReplica } = await import('../backup/replica-plan.ts');
-    return await planReplica(this.#config, this.#options.status.snapshot().cluster, request);
+    const plan = await planReplica(this.#config, this.#options.status.snapshot().cluster, request);
+    return { ...plan, onRestored: () => this.noteRestore(plan.label, 'clone') };
+  }
+
+  /** For `backup list`. The daemon restores only from the first repository. The restore does not wait for etcd. */
+  noteRestore(label: string, by: string): void {
+    const { clock, log } = this.#options;
+    const restore = { label, at: clock.wall().getTime(), by };
+    void this.#repositories[0]?.key.noteRestore(restore, (text) => log('warning', text));
   }
 
   async diagnose(): Promise<Diagnostics['backup']> {

@@ -39,6 +39,7 @@ import { noWatchdog, type Watchdog } from '../fence/watchdog.ts';
 import { linuxWatchdog, testingWatchdog } from '../fence/watchdog-device.ts';
 import { WatchdogKeeper } from '../fence/watchdog-keeper.ts';
 import { withLoginHold } from '../ha/act/poolers.ts';
+import type { FailoverStorage } from '../ha/failovers/recorder.ts';
 import { positionFields } from '../ha/log-fields.ts';
 import type { Exit } from '../ha/loop.ts';
 import { type BeforeCycle, Runtime } from '../ha/runtime.ts';
@@ -195,7 +196,7 @@ export class Daemon {
       peers: this.#peers,
       nodeState: this.#nodeState,
       decisions: new DecisionLogFile(config.tenure.state_dir, (text) => this.#log('warning', text)),
-      failovers: { key: this.#store.failovers, file: new FailoversFile(state) },
+      failovers: this.#failoverStorage(new FailoversFile(state)),
       mask,
       policy: this.#policy,
       guard: this.#guard(),
@@ -228,6 +229,11 @@ export class Daemon {
       this.#newRequirements(),
       this.#newHealth(machines?.(this.#agreedClock), configFile),
     ];
+  }
+
+  #failoverStorage(file: FailoversFile): FailoverStorage {
+    const commitCounts = () => this.#postgres.discarded.counts();
+    return { key: this.#store.failovers, file, commitCounts };
   }
 
   #newCloneTurn(): LocalPostgres['awaitTurn'] {
@@ -306,6 +312,7 @@ export class Daemon {
       peers: this.#peers,
       policy: this.#policy,
       runtime: () => this.#runtime,
+      noteRestore: (label, by) => this.#backups.noteRestore(label, by),
       indexesWithdrawn: () => this.#indexes.withdrawn(),
       awaitPoolers: async () => await this.#poolerLoader.poolers?.close(),
     });

@@ -31,6 +31,7 @@ export interface Options {
   readonly runtime: () => Runtime;
   readonly awaitPoolers: () => Promise<void>;
   readonly indexesWithdrawn: () => Promise<number>;
+  readonly noteRestore: (label: string, by: string) => void;
 }
 
 /** @param procedure its name, for the log */
@@ -120,6 +121,7 @@ function restoreContext(options: Options, closed: AbortSignal): RestoreContext {
     store,
     config,
     awaitPoolers,
+    onRestored: (label) => options.noteRestore(label, 'restore in place'),
     holdsLeaderKey: () => runtime().holdsLeaderKey,
     expectRestore: (expected) => runtime().expectRestore(expected),
     answers: (apiUrl) => peers.liveness(apiUrl, PEER_LIVENESS_MS),

@@ -1,5 +1,6 @@
 /** Builds the cluster status from what was collected. Pure. */
 
+import { discardedText } from '../base/discarded-text.ts';
 import { pendingRequest, restoreLine } from '../core/model/restore.ts';
 import { describeUnusable } from '../core/model/unusable-data.ts';
 import { upgradeLine } from '../core/model/upgrade.ts';
@@ -11,6 +12,7 @@ import type {
   Promotion,
   ServerStatus,
 } from '../protocol/cluster-status.ts';
+import { lossOf } from '../protocol/failover-loss.ts';
 import { NO_REPORT_YET } from '../protocol/problem-texts.ts';
 import { silencesInForce } from '../protocol/silences.ts';
 import type { Snapshot } from '../status/status.ts';
@@ -57,7 +59,10 @@ export function buildStatus(collected: Collected): ClusterStatus {
     members: collected.members
       .toSorted((a, b) => (a.name < b.name ? -1 : 1))
       .map((member) => memberStatus(collected, member, promotions.get(member.name) ?? null)),
-    failovers: failovers.records,
+    failovers: failovers.records.map((record) => {
+      const { state, text } = lossOf(record);
+      return { ...record, loss: { state, text } };
+    }),
     totals: { ...failovers.totals, ...totals },
   };
   return { ...assess(collected, status), ...status };
@@ -208,7 +213,9 @@ function memberStatus(
     replication: isPrimary || role === 'standby_leader' ? null : replicationOf(collected, member),
     promotion,
     notifications: report?.notifications,
-    ...(report?.discarded?.[0] && { discarded: report.discarded }),
+    ...(report?.discarded?.[0] && {
+      discarded: report.discarded.map((one) => ({ ...one, text: discardedText(member.name, one) })),
+    }),
     job: report?.job ?? null,
     decisions: report?.decisions ?? [],
   };

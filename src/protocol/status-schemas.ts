@@ -187,6 +187,10 @@ export const promotion = () =>
     reason: text(),
   });
 
+/** The sentences that `why` shows for discarded commits. */
+const discardedText = () =>
+  z.object({ title: z.string(), tables: z.array(z.string()), detail: z.string(), command: text() });
+
 export const member = () =>
   z.object({
     name: z.string(),
@@ -235,7 +239,7 @@ export const member = () =>
     /** Absent: it sends no notifications, or does not answer. */
     notifications: z.array(receiverStatus()).optional(),
     /** Commits that its rewinds and clones have discarded, oldest first. Absent: none, or it does not answer. */
-    discarded: z.array(discardedCommits()).optional(),
+    discarded: z.array(discardedCommits().extend({ text: discardedText().optional() })).optional(),
   });
 
 /** One change of the primary, as the new primary measured it. Null means unknown. */
@@ -259,6 +263,15 @@ export const failoverRecord = () =>
     bytesLost: number(),
     /** False: `bytesLost` is a lower bound, from the old primary's last published LSN. */
     bytesLostExact: z.boolean(),
+    /**
+     * The commits in that WAL, as a member counted them before its rewind or clone. `id` names its kept WAL. Unless the
+     * count is `complete`, it is a lower bound. Absent: nobody has counted them.
+     */
+    discarded: z
+      .object({ member: z.string(), id: z.string(), commits: z.int(), complete: z.boolean() })
+      .optional(),
+    /** Whether commits were lost, and that answer as a sentence. Only the cluster status has it. */
+    loss: z.object({ state: z.enum(['unknown', 'none', 'commits']), text: z.string() }).optional(),
   });
 
 export const fault = () =>

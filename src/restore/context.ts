@@ -16,6 +16,8 @@ export interface Context extends MemberContext {
   readonly awaitPoolers: () => Promise<void>;
   /** Copies the stopped server's unarchived WAL to the spool. */
   readonly saveUnarchivedWal: () => Promise<void>;
+  /** Called when the copy has been recovered from this backup. */
+  readonly onRestored: (label: string) => void;
   readonly requireBasebackup: (required: boolean) => void;
   readonly beforeClone: (reuse: ReuseData) => void;
 }

@@ -80,7 +80,9 @@ export async function restoreCopy(
         stop.abort(error),
       );
     await copyFiles(work, task, plan);
-    return await recover(inner, task, folders.path(RESTORED), plan);
+    const recovered = await recover(inner, task, folders.path(RESTORED), plan);
+    work.context.onRestored(plan.recovery.backup.label);
+    return recovered;
   }).finally(() => stop.abort());
   await updateRequest(work, request, {
     ...result,

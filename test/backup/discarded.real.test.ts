@@ -6,6 +6,7 @@ import { userInfo } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { processTitle } from '../../src/base/proc.ts';
+import type { ClusterStatus } from '../../src/protocol/cluster-status.ts';
 import { fill, match, type Step, stepsUnder } from '../e2e/containers/transcript.ts';
 import { flushArchiver, untilNothingIsKeptAside } from '../support/lab/archive.ts';
 import { binDir } from '../support/lab/binaries.ts';
@@ -124,6 +125,7 @@ beforeAll(async () => {
   await inShop(
     db2,
     'CREATE TABLE orders (id int PRIMARY KEY, item text)',
+    'CREATE TABLE carts (id int PRIMARY KEY, item text)',
     "INSERT INTO orders VALUES (1, 'in the backup'), (2, 'in the backup')",
   );
   expect(await typed('tenurectl backup create', db2.configFile)).toMatchObject({ code: 0 });
@@ -153,7 +155,7 @@ beforeAll(async () => {
     "COMMIT PREPARED 'p'",
     'SELECT pg_switch_wal()',
     "UPDATE orders SET item = 'updated' WHERE id = 2",
-    "BEGIN; SAVEPOINT s; INSERT INTO orders VALUES (6, 'in a subtransaction'); COMMIT",
+    "BEGIN; SAVEPOINT s; INSERT INTO orders VALUES (6, 'in a subtransaction'); TRUNCATE carts; COMMIT",
     "BEGIN; INSERT INTO orders VALUES (8, 'rolled back'); PREPARE TRANSACTION 'undone'",
     "ROLLBACK PREPARED 'undone'",
     'SELECT pg_switch_wal()',
@@ -178,15 +180,32 @@ it('names the commits in tenurectl why and in a notification', async () => {
   const text = await waitFor('the commits in why', DEADLINE_MS, async (seen) => {
     const { text } = await typed(step.command);
     seen(text);
-    return text.includes('Discarded') ? text : undefined;
+    return text.includes('Table public.orders') ? text : undefined;
   });
   expectShown(step, text);
   expect(text).toContain('db1 had 4 commits that db2 lacks');
+  expect(text.match(/(Table|An unnamed) .*/g)).toEqual([
+    'Table public.carts in database shop was dropped, truncated or rewritten.',
+    expect.stringMatching(
+      /^Table public.orders in database shop had (at least )?2 inserts, 1 update and 0 d/,
+    ),
+  ]);
   const message = await waitFor('the notification', DEADLINE_MS, () =>
     receiver.messages.find(({ event }) => event === 'discarded'),
   );
   expect(message.discarded).toMatchObject({ member: 'db1', commits: 4, keptCommits: 4 });
   expect(message.text).toContain(`tenurectl backup restore-discarded ${values.id}`);
+});
+
+it('has their number in the history and in the status of the new primary', async () => {
+  const history = async () => (await typed('tenurectl history', db2.configFile)).text;
+  await expect.poll(history, { timeout: 30_000 }).toMatch(/\d s \| none +\|\n.*\| 4 commits \|/);
+  const lastFailover = async () =>
+    ((await db2.rest('/api/db/status')).json as ClusterStatus).failovers[0];
+  await expect.poll(lastFailover, { timeout: 30_000 }).toMatchObject({
+    discarded: { member: 'db1', id: values.id },
+    loss: { state: 'commits', text: 'db1 had 4 commits that db2 lacks.' },
+  });
 });
 
 it('brings their rows back from a backup and the kept WAL, and leaves nothing behind', async () => {
@@ -219,6 +238,15 @@ it('brings their rows back from a backup and the kept WAL, and leaves nothing be
   first.child.kill('SIGINT');
   expect(await first.code, first.shown.text).toBe(0);
   expect(readdirSync(`${db1.dataDir}.tenure/backup`).join()).not.toContain('discarded');
+});
+
+it('backup list shows that restore, and then a verification', async () => {
+  const list = async () => (await typed('tenurectl backup list')).text;
+  expect(await list()).toMatch(/\dZ \(restore-discarded\)/);
+  expect(await typed('tenurectl backup verify')).toMatchObject({ code: 0 });
+  expect(await list()).toMatch(/\dZ \(verification\)/);
+  const info = join(lab.folder, 'repository/backup/shop/backup.info');
+  expect(readFileSync(info, 'utf8')).toContain('tenure-verified');
 });
 
 it('says what is possible without backups, and refuses a wrong member, id or backup', async () => {

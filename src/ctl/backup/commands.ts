@@ -4,7 +4,7 @@ import { withTool } from '../../backup/access-check.ts';
 import { otherRepositoryWarning } from '../../backup/other-repository.ts';
 import type { PgBackRest } from '../../backup/pgbackrest.ts';
 import { restoreCluster } from '../../backup/restore.ts';
-import { stateSchema, TURNED_OFF } from '../../backup/state.ts';
+import { type State, stateSchema, TURNED_OFF } from '../../backup/state.ts';
 import { backupKey, StateKey } from '../../backup/state-key.ts';
 import { parseTarget } from '../../backup/target.ts';
 import type { Task } from '../../backup/task.ts';
@@ -30,7 +30,6 @@ import { parseJson } from '../../core/model/input-limits.ts';
 import { isDrill } from '../../core/model/settings.ts';
 import { NoClusterName } from '../../procedures/errors.ts';
 import type { Terminal } from '../../procedures/terminal.ts';
-import type { RecoveryFault } from '../../protocol/backup-status.ts';
 import { type Keys, keysOf } from '../../store/codec/keys.ts';
 import { machinesKey, removedKey, secretsKey } from '../../store/codec/machine-keys.ts';
 import { EtcdKeyValueStore } from '../../store/etcd/etcd.ts';
@@ -138,24 +137,22 @@ export class Commands implements BackupCommands {
     await this.#inEach(count, only ?? (format === 'pretty' ? undefined : '1'), (repo) =>
       withRepository(config, repo, async (own, config) => {
         const tool = own.withStanza(given ?? own.stanza);
-        const mismatches =
-          tool.stanza === own.stanza ? await this.#mismatches(config.scope, repo) : [];
-        await printBackups(this.#task, this.#terminal, { config, tool, format, mismatches });
+        const state = tool.stanza === own.stanza ? await this.#state(config.scope, repo) : null;
+        await printBackups(this.#task, this.#terminal, { config, tool, format, state });
       }),
     );
   }
 
-  /** What the primary last found missing from the repository. The list does not depend on etcd. */
-  async #mismatches(scope: string, repo: Repo): Promise<RecoveryFault[]> {
+  /** Null: there is none, or etcd does not answer. The list does not depend on etcd. */
+  async #state(scope: string, repo: Repo): Promise<State | null> {
     try {
       const [etcd, keys] = this.#etcd(scope);
       const get = [{ get: backupKey(keys, repo) }];
       const [found] = (await etcd.transact([], get, [], { timeoutMs: GLANCE_MS })).reads;
-      const recovery = found ? stateSchema.parse(JSON.parse(found.value)).recovery : undefined;
-      return recovery?.faults.filter(({ kind }) => kind === 'mismatch') ?? [];
+      return found ? stateSchema.parse(JSON.parse(found.value)) : null;
     } catch (error) {
       this.#terminal.warn(`The repository is not compared with the primary: ${messageOf(error)}`);
-      return [];
+      return null;
     }
   }
 
@@ -214,11 +211,17 @@ export class Commands implements BackupCommands {
     checkName('backup label', options.backup);
     refuseRoot();
     const config = await this.#memberConfig();
+    const repo = options.repo === '2' ? 2 : 1;
     await restoreDiscarded(this.#task, this.#terminal, {
       config,
       id,
       label: options.backup,
-      withTool: (work) => withRepository(config, options.repo === '2' ? 2 : 1, work),
+      withTool: (work) => withRepository(config, repo, work),
+      onRestored: (label) =>
+        new StateKey(...this.#etcd(config.scope), repo).noteRestore(
+          { label, at: this.#task.clock.wall().getTime(), by: 'restore-discarded' },
+          (text) => this.#terminal.warn(`Warning: ${text}`),
+        ),
     });
   }
 

@@ -1,6 +1,6 @@
 /** `tenurectl backup restore-discarded`: chooses the kept WAL, and says how to read it. */
 import { userInfo } from 'node:os';
-import { NoBackup, serveDiscarded } from '../../backup/discarded-copy.ts';
+import { type DiscardedCopy, NoBackup, serveDiscarded } from '../../backup/discarded-copy.ts';
 import type { PgBackRest } from '../../backup/pgbackrest.ts';
 import type { Task } from '../../backup/task.ts';
 import { commitsText, discardedText } from '../../base/discarded-text.ts';
@@ -21,21 +21,24 @@ export interface DiscardedCommand {
   readonly id: string | undefined;
   readonly label: string | undefined;
   readonly withTool: (work: (tool: PgBackRest, config: Config) => Promise<void>) => Promise<void>;
+  readonly onRestored: (label: string) => Promise<void>;
 }
 
 export async function restoreDiscarded(
   task: Task,
   terminal: Terminal,
-  { config, id, label, withTool }: DiscardedCommand,
+  { config, id, label, withTool, onRestored }: DiscardedCommand,
 ): Promise<void> {
   const record = await chooseRecord(terminal, config, id);
-  const { title, detail } = discardedText(config.name, record);
+  const { title, tables, detail } = discardedText(config.name, record);
   if (record.keptCommits === 0) throw new Error(`${title} ${detail}`);
-  terminal.say(title);
+  terminal.say([title, ...tables.map((line) => `  ${line}`)].join('\n'));
   if (record.keptCommits < record.commits)
     task.warn?.(`the WAL of only the first ${record.keptCommits} is kept: ${record.problem}`);
-  const onReady = (copy: { socketDir: string; commits: number }): void =>
+  const onReady = async (copy: DiscardedCopy): Promise<void> => {
+    await onRestored(copy.label);
     terminal.say(readyText(config, copy.socketDir, copy.commits));
+  };
   try {
     if (config.tenure.backup === undefined) throw new NoBackup('this cluster has no backups');
     await withTool((tool, own) =>

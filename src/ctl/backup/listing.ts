@@ -2,9 +2,11 @@
 
 import { historiesOf } from '../../backup/abandoned-histories.ts';
 import { type Backup, type Database, isClean, requireCatalog } from '../../backup/catalog.ts';
+import { lastRestoreOf } from '../../backup/last-restored.ts';
 import { withMissingBackups } from '../../backup/missing-backups.ts';
 import type { PgBackRest } from '../../backup/pgbackrest.ts';
 import type { Coverage } from '../../backup/restore-window.ts';
+import type { Restore, State } from '../../backup/state.ts';
 import {
   damageFaults,
   gapFaults,
@@ -30,8 +32,8 @@ export interface ListRequest {
   readonly config: Config;
   readonly tool: PgBackRest;
   readonly format: Format;
-  /** The faults that only the primary can detect. */
-  readonly mismatches: readonly RecoveryFault[];
+  /** It has the faults that only the primary can detect, and the latest restores. */
+  readonly state: State | null;
 }
 
 interface Section {
@@ -47,7 +49,8 @@ export async function printBackups(
   terminal: Terminal,
   request: ListRequest,
 ): Promise<void> {
-  const { tool, format, mismatches } = request;
+  const { tool, format, state } = request;
+  const mismatches = state?.recovery?.faults.filter(({ kind }) => kind === 'mismatch') ?? [];
   const catalog = await withMissingBackups(task, tool, await requireCatalog(task, tool));
   const sections: Section[] = [];
   for (const database of [...catalog.earlier.filter(({ backups }) => backups.length > 0), catalog])
@@ -58,6 +61,8 @@ export async function printBackups(
     ...COLUMNS,
     ...(isPretty ? [] : [{ title: 'Damage' }]),
     ...(hasVersion ? [{ title: 'PostgreSQL', right: true }] : []),
+    { title: 'Last restored' },
+    ...(isPretty ? [] : [{ title: 'Restored by' }]),
   ];
   const rows = sections.flatMap(({ database, survey, abandoned = [], faults }) =>
     database.backups.map((backup) => [
@@ -67,6 +72,7 @@ export async function printBackups(
       ),
       ...(isPretty ? [] : [faults.find((fault) => fault.backup?.label === backup.label)?.text]),
       ...(hasVersion ? [database.version] : []),
+      ...restoreCells(lastRestoreOf(backup, state), isPretty),
     ]),
   );
   printRows(terminal, format, columns, rows, `Backups: ${tool.stanza}`);
@@ -122,6 +128,11 @@ function cellsOf(backup: Backup, survey: Coverage | null): (string | number | un
     stateOf(backup, survey),
     until && isoSeconds(until.at),
   ];
+}
+
+function restoreCells(restore: Restore | undefined, isPretty: boolean): (string | undefined)[] {
+  const at = restore && isoSeconds(restore.at);
+  return isPretty ? [restore && `${at} (${restore.by})`] : [at, restore?.by];
 }
 
 function stateOf(backup: Backup, survey: Coverage | null): string {

@@ -38,6 +38,9 @@ function buildSchemas(): Schemas {
       .pipe(z.array(z.object({ name: text, ms: count }))),
     bytesLost: count.nullable(),
     bytesLostExact: z.boolean(),
+    discarded: z
+      .object({ member: text, id: text, commits: count, complete: z.boolean() })
+      .optional(),
     parent: count,
     switchLsn: count,
   });

@@ -3,6 +3,7 @@
  * and a failure is only logged; a write that failed is repeated after the next cycle.
  */
 import type { Clock } from '../../base/clock.ts';
+import type { CommitCount } from '../../base/discarded-commits.ts';
 import { messageOf } from '../../base/errors.ts';
 import type { Log } from '../../base/log/log.ts';
 import { WarnOnce } from '../../base/warn-once.ts';
@@ -26,6 +27,7 @@ import {
   recordOf,
   type StoredFailovers,
   type StoredRecord,
+  withCommits,
   withRecord,
   withWalEnd,
 } from './records.ts';
@@ -42,6 +44,8 @@ import {
 export interface FailoverStorage {
   readonly key: FailoversKey;
   readonly file: Pick<FailoversFile, 'read' | 'write'>;
+  /** What this member's rewinds and clones have discarded. */
+  readonly commitCounts?: () => readonly CommitCount[];
 }
 
 interface RecorderOptions extends FailoverStorage {
@@ -174,13 +178,14 @@ export class FailoverRecorder implements LoopObserver {
   }
 
   async #writeKey(): Promise<void> {
-    const { key, name } = this.#options;
+    const { key, name, commitCounts } = this.#options;
     if (this.#promotion !== null) await this.#complete(this.#promotion);
     // The write is conditional on the key's last value, so it must be based on that value.
     if (this.#copy === null || this.#source?.text !== key.value) return;
     const { stored } = this.#copy;
     this.#pending = this.#pending.filter((record) => withRecord(stored, record) !== stored);
-    const next = withWalEnd(this.#pending.reduce(withRecord, stored), name, this.#ownWal.end);
+    let next = withWalEnd(this.#pending.reduce(withRecord, stored), name, this.#ownWal.end);
+    for (const count of commitCounts?.() ?? []) next = withCommits(next, name, count);
     const damaged = this.#inEtcd === null && (key.value !== null || stored.records.length > 0);
     if (next !== stored || (damaged && this.#seen?.lease.holdsLeaderKey))
       await key.replace(JSON.stringify(next), next.systemIdentifier);

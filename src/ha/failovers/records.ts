@@ -1,4 +1,5 @@
-/** The value of `tenure/failovers`, and its two changes: a new record, and an exact loss. */
+/** The value of `tenure/failovers`, and its changes: a new record, an exact loss, and the number of lost commits. */
+import type { CommitCount } from '../../base/discarded-commits.ts';
 import type { HistoryEntry } from '../../core/model/history.ts';
 import type { FailoverRecord } from '../../protocol/failover-record.ts';
 import type { OwnWalEnd } from './own-wal.ts';
@@ -61,6 +62,26 @@ export function withWalEnd(
   if (bytesLost < (record.bytesLost ?? 0)) return stored;
   const exact = { ...record, bytesLost, bytesLostExact: true };
   return { ...stored, records: stored.records.map((one) => (one === record ? exact : one)) };
+}
+
+/** Adds the commits that `member` has counted beyond a fork. Returns `stored` itself if that tells nothing new. */
+export function withCommits(
+  stored: StoredFailovers,
+  member: string,
+  { id, commits, complete, timeline, forkLsn }: CommitCount,
+): StoredFailovers {
+  const record = stored.records.find(
+    ({ parent, switchLsn }) => parent === timeline && switchLsn === forkLsn,
+  );
+  if (record === undefined) return stored;
+  // A standby may have received only some of the former primary's commits.
+  const discarded = { member, id, commits, complete: complete && member === record.from };
+  const before = record.discarded ?? { commits: 0, complete: false };
+  const isNews =
+    commits === before.commits ? discarded.complete && !before.complete : commits > before.commits;
+  if (!isNews) return stored;
+  const counted = { ...record, discarded };
+  return { ...stored, records: stored.records.map((one) => (one === record ? counted : one)) };
 }
 
 export function newestRecords(records: readonly StoredRecord[]): readonly StoredRecord[] {

@@ -1,7 +1,5 @@
 /** Finds the commits that a stopped server has and its source lacks. Changes nothing in the data directory. */
-import { mkdtemp, rm, symlink } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { exists } from '../../base/files.ts';
 import type { HistoryEntry } from '../../core/model/history.ts';
 import type { UpstreamFacts, WalPoint } from '../../core/model/model.ts';
@@ -12,8 +10,9 @@ import { readCommits, widened } from '../wal/commits.ts';
 import type { ControlData } from '../wal/controlfile.ts';
 import { forkOf, type Stretch, segmentIn, stretchesAfter } from '../wal/fork.ts';
 import { readHistory } from '../wal/history.ts';
+import { onOneTimeline } from '../wal/records.ts';
 import { findWalEnd } from '../wal/wal-end.ts';
-import { recordEnd, segmentName } from '../wal/wal-math.ts';
+import { recordEnd } from '../wal/wal-math.ts';
 import { findHiddenFork } from './hidden-fork.ts';
 
 /** The server that the data directory is about to follow. */
@@ -83,32 +82,22 @@ export async function findCommits(
   if (names.length === 0) return { segments: [], times: [], unread: gone };
   const own = names.map((name) => ({ name, commits: 0, endLsn: 0 }));
   let times: string[] = [];
-  // The links are named as if on timeline 1, because pg_waldump does not follow timeline switches.
-  const folder = await mkdtemp(join(tmpdir(), 'tenure-'));
-  let isRead: boolean;
-  try {
-    for (const [index, name] of names.entries()) {
-      const link = join(folder, segmentName(1, first + index * size, size));
-      await symlink(resolve(parts.places.wal, name), link);
-    }
-    const range = {
-      timeline: 1,
-      from: Math.max(forkLsn, first),
-      to: Math.min(end.lsn, first + names.length * size),
-    };
-    const waldump = await toolFor(parts, 'pg_waldump');
-    const search = { waldump, folder, clock: parts.clock, ...range, ...limits };
-    isRead = await readCommits(search, ({ lsn, length, time }) => {
+  const range = {
+    from: Math.max(forkLsn, first),
+    to: Math.min(end.lsn, first + names.length * size),
+  };
+  const waldump = await toolFor(parts, 'pg_waldump');
+  const search = { waldump, clock: parts.clock, ...range, ...limits };
+  const isRead = await onOneTimeline({ folder: parts.places.wal, names, first, size }, (links) =>
+    readCommits({ ...search, ...links }, ({ lsn, length, time }) => {
       const endLsn = recordEnd(lsn, length, size);
       const segment = own[Math.floor((endLsn - 1 - first) / size)];
       if (segment === undefined) return;
       times = widened(times, time);
       segment.commits += 1;
       segment.endLsn = Math.max(segment.endLsn, endLsn);
-    });
-  } finally {
-    await rm(folder, { recursive: true, force: true });
-  }
+    }),
+  );
   const segments: Segment[] = [];
   for (const one of own.slice(0, own.findLastIndex(({ commits }) => commits > 0) + 1)) {
     const { commits = 0, endLsn = 0 } = segments.at(-1) ?? {};

@@ -3,7 +3,7 @@ import { constants } from 'node:fs';
 import { copyFile, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import pLimit from 'p-limit';
-import type { DiscardedCommits } from '../../base/discarded-commits.ts';
+import type { CommitCount, DiscardedCommits } from '../../base/discarded-commits.ts';
 import { discardedText } from '../../base/discarded-text.ts';
 import { messageOf } from '../../base/errors.ts';
 import { exists, syncFile, writeAtomically } from '../../base/files.ts';
@@ -13,7 +13,9 @@ import type { Parts } from '../parts.ts';
 import type { Progress } from '../postgres.ts';
 import { roomFor } from '../reserve/room.ts';
 import { dataVersion } from '../sql/connect.ts';
+import { isUnresponsiveError, readiness } from '../sql/session.ts';
 import { formatHistory, historyName } from '../wal/history.ts';
+import type { CountedChanges } from './count-changes.ts';
 import {
   type Divergence,
   type Found,
@@ -23,9 +25,14 @@ import {
   type Target,
 } from './find.ts';
 import { type DiscardedRecord, folderOf, keptBytes, readRecords, writeRecord } from './record.ts';
+import { countKeptWal, summarize } from './summary.ts';
 
 const MB = 1024 ** 2;
 const TIDY_MS = 60_000;
+/** While a summary waits for the server to start. */
+const SUMMARY_MS = 5000;
+/** After a summary has failed, because the next one may read all the WAL again. */
+const SUMMARY_RETRY_MS = 10 * 60_000;
 /** How often a record's age is written. A restart of the daemon loses the rest, and so keeps the WAL for longer. */
 const AGING_MS = 3_600_000;
 
@@ -57,6 +64,12 @@ export class DiscardedWal {
   readonly #failures: WarnOnce;
   /** Oldest first. */
   readonly #entries = new Map<string, Entry>();
+  /** The last fork beyond which there was no commit. It has no record. */
+  #emptyFork: DiscardedRecord | null = null;
+  /** What the WAL of a record has changed, until the server can name the tables. */
+  readonly #unnamed = new Map<string, CountedChanges>();
+  #summaryAt = 0;
+  #wake = new AbortController();
   #isLoaded = false;
   readonly #inTurn = pLimit(1);
 
@@ -71,12 +84,46 @@ export class DiscardedWal {
     return this.#records().map(({ wal: _wal, keptMs: _keptMs, ...found }) => found);
   }
 
-  /** Deletes what has expired, until the signal. Never rejects. */
+  /** Does no I/O. */
+  counts(): CommitCount[] {
+    return [...this.#records(), ...(this.#emptyFork ? [this.#emptyFork] : [])].map(
+      ({ id, commits, complete, wal: { timeline, forkLsn } }) => ({
+        id,
+        commits,
+        complete,
+        timeline,
+        forkLsn,
+      }),
+    );
+  }
+
+  /** Sums up new WAL and deletes what has expired, until the signal. Never rejects. */
   async run(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
+      this.#wake = new AbortController();
       await this.tidy();
-      await this.#parts.clock.wait(TIDY_MS, signal);
+      await this.summarize(signal);
+      const waitMs = this.#withoutSummary().length > 0 ? SUMMARY_MS : TIDY_MS;
+      await this.#parts.clock.wait(waitMs, AbortSignal.any([signal, this.#wake.signal]));
     }
+  }
+
+  /**
+   * Adds the changes by table to the records that lack them. That reads all of their WAL, so it is no part of `keep`,
+   * for which the member's return waits. Never rejects.
+   */
+  async summarize(signal: AbortSignal): Promise<void> {
+    const open = this.#withoutSummary();
+    for (const key of this.#unnamed.keys())
+      if (!open.some((one) => summaryKey(one) === key)) this.#unnamed.delete(key);
+    const { clock, postmaster } = this.#parts;
+    if (open.length === 0 || clock.now() < this.#summaryAt || postmaster.current() === null) return;
+    for (const record of open)
+      await this.#summarize(record, signal).catch((error: unknown) => {
+        if (signal.aborted || isServerAway(error)) return;
+        this.#summaryAt = clock.now() + SUMMARY_RETRY_MS;
+        this.#failures.warn(`cannot sum up the discarded commits by table: ${messageOf(error)}`);
+      });
   }
 
   /** Also forgets the folders that the operator has deleted. Never rejects. */
@@ -97,6 +144,7 @@ export class DiscardedWal {
       const text = `cannot tell whether this member has commits that ${target.facts.name} lacks`;
       this.#parts.log('warning', `${text}: ${messageOf(error)}`);
     });
+    this.#wake.abort();
   }
 
   /** Deletes the kept WAL if it is on one of these full file systems. Never rejects. @returns whether it did */
@@ -115,6 +163,10 @@ export class DiscardedWal {
 
   get #stateDir(): string {
     return this.#parts.places.stateDir;
+  }
+
+  #withoutSummary(): DiscardedRecord[] {
+    return this.#records().filter((one) => one.changes === undefined && one.keptCommits > 0);
   }
 
   #records(): DiscardedRecord[] {
@@ -159,7 +211,10 @@ export class DiscardedWal {
     );
     signal.throwIfAborted();
     const counted = await this.#recordOf(target, divergence, found);
-    if (counted.commits === 0 && counted.complete) return;
+    if (counted.commits === 0 && counted.complete) {
+      this.#emptyFork = counted;
+      return;
+    }
     // An earlier attempt at this rewind or clone may have seen WAL that is gone now.
     const earlier = this.#entries.get(counted.id)?.record;
     const [first] = earlier?.wal.segments ?? [];
@@ -178,6 +233,26 @@ export class DiscardedWal {
     const { title, detail, command } = discardedText(parts.options.name, record);
     parts.log('warning', [title, detail, command ?? []].flat().join(' '));
     await this.#limitTotal();
+  }
+
+  async #summarize(record: DiscardedRecord, signal: AbortSignal): Promise<void> {
+    const key = summaryKey(record);
+    const counted = this.#unnamed.get(key) ?? (await countKeptWal(this.#parts, record, signal));
+    signal.throwIfAborted();
+    this.#unnamed.set(key, counted);
+    const changes = await summarize(this.#parts, record, counted);
+    if (changes === null) return;
+    this.#unnamed.delete(key);
+    await this.#inTurn(async () => {
+      const entry = this.#entries.get(record.id);
+      if (entry === undefined || summaryKey(entry.record) !== key) return;
+      // The operator may have deleted the folder, which must not come back.
+      if (!(await exists(folderOf(this.#stateDir, record.id)))) return;
+      const complete = changes.complete && record.complete && record.keptCommits === record.commits;
+      const summed = { ...entry.record, changes: { ...changes, complete } };
+      this.#entries.set(record.id, { ...entry, record: summed });
+      await writeRecord(this.#stateDir, summed);
+    });
   }
 
   /** As it stands until the WAL has been copied. */
@@ -278,6 +353,12 @@ export class DiscardedWal {
     await this.#save({ ...record, keptCommits: 0, problem: `it was deleted when ${why}`, wal });
   }
 }
+
+const isServerAway = (error: unknown): boolean =>
+  readiness(error) === 'rejecting' || isUnresponsiveError(error);
+
+/** A second attempt at a rewind can keep more WAL under the same id. */
+const summaryKey = ({ id, wal }: DiscardedRecord): string => `${id} ${wal.endLsn}`;
 
 /** A copy and not a link, because pg_rewind and PostgreSQL overwrite WAL files in place. */
 async function copyDurably(from: string, to: string): Promise<void> {

@@ -401,6 +401,7 @@ async function withRepository(
   }
   // pgBackRest syncs only the files that it writes. The others may have matched only in the page cache.
   await acceptCopy(request, marker, placement.layout, { isSynced: !isDelta });
+  if (!isDelta) plan.onRestored?.();
 }
 
 const restoringText = ({ name }: CustomMethod, percent: number): string =>

@@ -38,6 +38,8 @@ export interface ReplicaPlan {
   readonly end: Position;
   /** Reads that WAL. It needs the restored pg_control. @throws Error a standby could not replay it */
   checkWal(): Promise<void>;
+  /** Called when all files of the backup have been restored. A delta restore reads only some of them. */
+  readonly onRestored?: () => void;
 }
 
 /** Chooses the backup, and changes nothing. @throws Error none may be used */

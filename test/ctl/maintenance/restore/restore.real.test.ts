@@ -162,6 +162,7 @@ describe('a restore in place', { timeout: 600_000 }, () => {
 
   it('keeps every earlier backup restorable, beyond the retention', async () => {
     await expectSoundBackups();
+    expect(await ctl('backup', 'list')).toContain('(restore in place)');
     for (const label of Object.values(labels))
       expect(await ctl('backup', 'verify', '--backup', label)).toContain(`${label} verified`);
     const list = await ctl('backup', 'list');
