@@ -6,10 +6,10 @@ const session = () =>
   z.object({
     kind: z.literal('session'),
     pid: z.int().positive(),
-    /** With the pid, this identifies the session. Like `transactionStart`, it has microseconds. */
-    backendStart: z.iso.datetime(),
+    /** With the pid, this identifies the session. Like `transactionStart`, it is ISO 8601 with microseconds. */
+    backendStart: z.string(),
     /** Null: it has no transaction, and holds an advisory lock of the session. */
-    transactionStart: z.iso.datetime().nullable(),
+    transactionStart: z.string().nullable(),
     /** The age of its transaction or, without one, how long it has been idle. */
     ageSeconds: z.number(),
     /** These three are from pg_stat_activity. */
