@@ -163,6 +163,25 @@ export function psql(
   return [shell(...asUser(own?.account ?? 'postgres')), local, where].join(' ').trim();
 }
 
+/**
+ * The statement does nothing once that transaction has ended, even if its pid or its pooled session then serves another
+ * client. A session without a transaction is identified by its start.
+ */
+export function signalSql(
+  name: 'pg_cancel_backend' | 'pg_terminate_backend',
+  session: {
+    readonly pid: number | null;
+    readonly transactionStart?: string | null | undefined;
+    readonly backendStart?: string;
+  },
+): string {
+  const { pid, transactionStart, backendStart } = session;
+  const conditions = [`pid = ${pid}`];
+  if (transactionStart) conditions.push(`xact_start = ${literal(transactionStart)}`);
+  else if (backendStart) conditions.push(`backend_start = ${literal(backendStart)}`);
+  return `SELECT ${name}(pid) FROM pg_stat_activity WHERE ${conditions.join(' AND ')}`;
+}
+
 export const RELOAD_SQL = 'SELECT pg_reload_conf()';
 
 export function editLocalFile(facts: Facts, member: string, change: string): Step {

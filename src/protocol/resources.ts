@@ -121,6 +121,8 @@ export const limits = () =>
         database: z.string().nullable(),
         age: z.number(),
         openSeconds: z.number().nullable(),
+        /** With microseconds. Null: it is no transaction. Absent: unknown. */
+        transactionStart: z.string().nullish(),
       }),
     ),
   });

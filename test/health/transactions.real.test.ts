@@ -4,6 +4,7 @@ import { execa } from 'execa';
 import { Client } from 'pg';
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
 import { examine } from '../../src/health/examine.ts';
+import { signalSql } from '../../src/health/remedies.ts';
 import type { Finding } from '../../src/protocol/health.ts';
 import { resources } from '../../src/protocol/resources.ts';
 import { factsWith, known } from '../ctl/doctor/facts.ts';
@@ -215,6 +216,20 @@ describe('a lock queue', () => {
     await type(finding);
     await clears();
   });
+});
+
+it('the remedy for wraparound ends the transaction that holds VACUUM back, and no later one', async () => {
+  const { client, pid } = await session('BEGIN; SELECT pg_current_xact_id()');
+  const remedy = async (): Promise<string> => {
+    await admin('SELECT pg_current_xact_id()');
+    const horizon = (await report()).limits?.horizons.find((one) => one.pid === pid);
+    return signalSql('pg_terminate_backend', horizon ?? { pid: null });
+  };
+  const outdated = await remedy();
+  await client.query('COMMIT');
+  await client.query('BEGIN; SELECT pg_current_xact_id()');
+  expect((await admin(outdated)).rowCount).toBe(0);
+  expect((await admin(await remedy())).rowCount).toBe(1);
 });
 
 describe('a database that accepts no writes', () => {

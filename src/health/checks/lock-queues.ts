@@ -12,7 +12,7 @@ import {
   statusOf,
   step,
 } from '../facts.ts';
-import { literal, psql } from '../remedies.ts';
+import { literal, psql, signalSql } from '../remedies.ts';
 import { endPrepared } from './prepared-transactions.ts';
 
 export const LOCK_QUEUE = 'transactions.lock-queue';
@@ -116,7 +116,7 @@ function remedyOf(facts: Facts, primary: string, queues: readonly LockQueue[]): 
   const cancels = [...heads.values()].map((head) =>
     step(
       `To let the others continue while the blocking transaction goes on, cancel the statement of process ${head.pid}`,
-      run(signal('pg_cancel_backend', head)),
+      run(signalSql('pg_cancel_backend', head)),
     ),
   );
   const ends = queues.map(({ root, database }) =>
@@ -124,7 +124,7 @@ function remedyOf(facts: Facts, primary: string, queues: readonly LockQueue[]): 
       ? endPrepared(facts, primary, root.gid, database)
       : step(
           `To release the locks of process ${root.pid}, end its session${root.transactionStart === null ? '' : ', which rolls its transaction back'}`,
-          run(signal('pg_terminate_backend', root)),
+          run(signalSql('pg_terminate_backend', root)),
         ),
   );
   const areIdle = queues.every(({ root }) => root.kind === 'session' && root.state !== 'active');
@@ -132,17 +132,4 @@ function remedyOf(facts: Facts, primary: string, queues: readonly LockQueue[]): 
     ...(pids.length > 0 ? [show] : []),
     ...(areIdle ? [...ends, ...cancels] : [...cancels, ...ends]),
   ];
-}
-
-/** The statement does nothing once that transaction has ended, even if its pid or its pooled session serves another client. */
-function signal(
-  name: 'pg_cancel_backend' | 'pg_terminate_backend',
-  session: Pick<LockingSession, 'pid' | 'backendStart' | 'transactionStart'>,
-): string {
-  const { pid, backendStart, transactionStart } = session;
-  const isSame =
-    transactionStart === null
-      ? `backend_start = ${literal(backendStart)}`
-      : `xact_start = ${literal(transactionStart)}`;
-  return `SELECT ${name}(pid) FROM pg_stat_activity WHERE pid = ${pid} AND ${isSame}`;
 }

@@ -5,7 +5,7 @@ import { slotName } from '../../core/model/names.ts';
 import type { Limits } from '../../protocol/resources.ts';
 import { type Facts, need, type Results, type Step, statusOf, step } from '../facts.ts';
 import type { FindingKinds } from '../finding-kind.ts';
-import { literal, psql } from '../remedies.ts';
+import { literal, psql, signalSql } from '../remedies.ts';
 import { endPrepared } from './prepared-transactions.ts';
 import { releaseSlot } from './slots.ts';
 
@@ -88,7 +88,7 @@ function causeOf(facts: Facts, member: string, horizon: Horizon): Cause {
       remedy: [
         step(
           `End that session on ${member}, which rolls its transaction back`,
-          psql(facts, member, [`SELECT pg_terminate_backend(${pid})`]),
+          psql(facts, member, [signalSql('pg_terminate_backend', horizon)]),
         ),
       ],
     };

@@ -40,7 +40,8 @@ export const mayHaveLockQueue = (ageMs: number): string =>
     SELECT FROM (SELECT xact_start FROM activity UNION ALL SELECT prepared FROM pg_prepared_xact()) open (since)
     WHERE since < clock_timestamp() - interval '${ageMs} ms')`;
 
-const exactTime = (time: string): string =>
+/** ISO 8601 with microseconds, so that a remedy can compare it with pg_stat_activity. */
+export const exactTime = (time: string): string =>
   `to_char(${time} AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"')`;
 const secondsSince = (time: string): string => `extract(epoch FROM clock_timestamp() - ${time})`;
 const TARGET =

@@ -1,5 +1,6 @@
 /** How near a server is to wraparound and to max_connections, and which sessions and slots are the cause. */
 import { processTitle } from '../../base/proc.ts';
+import { exactTime } from '../locks/waits.ts';
 import type { Parts } from '../parts.ts';
 import { Children } from '../process/children.ts';
 import { ACTIVITY, SLOTS } from '../sql/lock-free-views.ts';
@@ -51,7 +52,7 @@ SELECT json_build_object(
   'unwritable', ${UNWRITABLE_SQL},
   'horizons', (SELECT coalesce(json_agg(h), '[]') FROM (
     SELECT kind, coalesce(name, '') AS name, pid, datname AS database, age,
-      round(extract(epoch FROM clock_timestamp() - since)) AS "openSeconds"
+      round(extract(epoch FROM clock_timestamp() - since)) AS "openSeconds", ${exactTime('since')} AS "transactionStart"
     FROM horizons LEFT JOIN pg_database d ON d.oid = datid WHERE age > 0 ORDER BY age DESC LIMIT 5) h)
 )::text AS limits FROM forced`.replace(/\s+/g, ' ');
 
