@@ -144,7 +144,8 @@ describe('a list', () => {
       '+ n2',
       '+ n3',
     ]);
-    expect(new Set(lines.map((line) => [...line].length)).size).toBe(1);
+    // A terminal gives the emoji two columns.
+    expect(new Set(lines.map((line) => line.replace('🐘', '..').length)).size).toBe(1);
   });
 });
 
