@@ -65,7 +65,9 @@ export function tally(own: CastVote, cluster: ClusterView, sync: SyncKey): Tally
     ...without(sync.standbys, namesOf(cast)).map((name) => `${name} has not voted`),
     ...cast.filter((vote) => !votes.includes(vote)).map(({ name }) => `${name} is ahead`),
   ];
-  return { waitFor: `${votes.length} of ${sync.quorum + 1} votes: ${reasons.join(', ')}` };
+  return {
+    waitFor: `this member has the votes of ${votes.length} of the ${sync.quorum + 1} synchronous standbys that it needs: ${reasons.join(', ')}`,
+  };
 }
 
 /**
