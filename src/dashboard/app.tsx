@@ -8,6 +8,7 @@ import { Account } from './panels/account.tsx';
 import { Backups } from './panels/backups.tsx';
 import { Disconnected } from './panels/banners.tsx';
 import { Decisions } from './panels/decisions.tsx';
+import { Discarded } from './panels/discarded.tsx';
 import { Failovers, LastFailover } from './panels/failovers.tsx';
 import { Findings } from './panels/findings.tsx';
 import { Forecast } from './panels/forecast.tsx';
@@ -72,6 +73,7 @@ export function App(): VNode {
             <LastFailover status={status} />
           </div>
           <Findings status={status} />
+          <Discarded status={status} />
           <Summary status={status} />
           <Backups status={status} />
           <Topology status={status} />

@@ -1,5 +1,7 @@
+import { discardedText } from '../../src/base/discarded-text.ts';
 import type { Action } from '../../src/protocol/actions.ts';
 import type { ClusterStatus, MemberStatus } from '../../src/protocol/cluster-status.ts';
+import { lossOf } from '../../src/protocol/failover-loss.ts';
 import type { FailoverRecord } from '../../src/protocol/failover-record.ts';
 import type { ClusterHealth, TrackedFinding, Verdict } from '../../src/protocol/health.ts';
 
@@ -99,7 +101,7 @@ export function checked(changes: Partial<ClusterHealth> = {}): ClusterHealth {
 }
 
 export function failover(changes: Partial<FailoverRecord> = {}): FailoverRecord {
-  return {
+  const record: FailoverRecord = {
     timeline: 2,
     kind: 'failover',
     from: 'b',
@@ -111,6 +113,23 @@ export function failover(changes: Partial<FailoverRecord> = {}): FailoverRecord 
     bytesLostExact: true,
     ...changes,
   };
+  return { ...record, loss: lossOf(record) };
+}
+
+export function discardedOn(name: string): NonNullable<MemberStatus['discarded']>[number] {
+  const found = {
+    id: '1-3000060',
+    at: NOW,
+    source: 'a',
+    commits: 3,
+    complete: true,
+    firstCommitAt: NOW,
+    lastCommitAt: NOW,
+    keptCommits: 3,
+    keptUntil: NOW,
+    problem: null,
+  };
+  return { ...found, text: discardedText(name, found) };
 }
 
 export function action(changes: Partial<Action> = {}): Action {
@@ -192,6 +211,7 @@ export function troubled(text: string): ClusterStatus {
       member('a', null, { server, pendingRestart: true }),
       member(text, 'a', {
         tags: { [text]: { nested: text } },
+        discarded: [discardedOn(text)],
         decisions: [{ at: NOW, rule: 'follow', why: text, level: 'error' }],
       }),
       member('b', text, { stale: 'its daemon does not answer', state: 'unknown' }),
@@ -251,7 +271,7 @@ export function troubled(text: string): ClusterStatus {
       },
       etcd: { reachable: false, lastReadAt: NOW },
       failovers: [
-        {
+        failover({
           timeline: 2,
           kind: 'failover',
           from: text,
@@ -261,7 +281,7 @@ export function troubled(text: string): ClusterStatus {
           phases,
           bytesLost: 8192,
           bytesLostExact: false,
-        },
+        }),
       ],
     },
   );

@@ -2,10 +2,12 @@ import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { ClusterStatus } from '../../protocol/cluster-status.ts';
 import type { FailoverRecord } from '../../protocol/failover-record.ts';
-import { ago, bytes, count, dateTime, duration, label, UNKNOWN } from '../model/format.ts';
+import { ago, count, dateTime, duration, label, UNKNOWN } from '../model/format.ts';
+import { adviceOn, lossOf } from '../model/loss.ts';
 import { seriesColour } from '../model/palette.ts';
 import { recentChanges } from '../model/verdict.ts';
 import { Swatch } from '../widgets/indicators.tsx';
+import { ManualLink } from '../widgets/manual-link.tsx';
 import { Panel } from '../widgets/panel.tsx';
 
 const SHOWN_AT_FIRST = 3;
@@ -13,10 +15,15 @@ const SHOWN_AT_FIRST = 3;
 const ALL_PHASES = 3;
 const TICKS = [0, 0.25, 0.5, 0.75, 1];
 
-function loss({ bytesLost, bytesLostExact }: FailoverRecord): string {
-  if (bytesLost === null) return 'WAL loss unknown';
-  if (bytesLost === 0) return bytesLostExact ? 'No WAL lost' : 'No WAL known to be lost';
-  return `${bytesLostExact ? '' : 'At least '}${bytes(bytesLost)} of WAL lost`;
+const LOSS_TONES = { none: 'neutral', unknown: 'warning', commits: 'bad' } as const;
+
+function Loss(record: FailoverRecord): VNode {
+  const { state, text } = lossOf(record);
+  return (
+    <span class={`note ${LOSS_TONES[state]}`} data-loss={state}>
+      {text}
+    </span>
+  );
 }
 
 function sumOf(phases: FailoverRecord['phases']): number {
@@ -49,8 +56,13 @@ export function LastFailover({ status }: { status: ClusterStatus }): VNode | nul
           </p>
           <p class="note">
             {record.phases.length >= ALL_PHASES && `Took ${duration(sumOf(record.phases))} · `}
-            <span class={record.bytesLost ? 'note bad' : 'note'}>{loss(record)}</span>
-            {record.cause !== null && ` · ${record.cause}`}
+            Cause: {record.cause ?? UNKNOWN}
+          </p>
+          <p class="note">
+            <Loss {...record} /> {adviceOn(record, status)}{' '}
+            {record.kind !== 'switchover' && (
+              <ManualLink page="docs/incidents/failover-happened.md">Open the runbook</ManualLink>
+            )}
           </p>
         </div>
       ))}
@@ -122,7 +134,7 @@ export function Failovers({ status: { failovers, totals } }: { status: ClusterSt
             </p>
             <p class="spread note">
               <span>Cause: {record.cause ?? UNKNOWN}</span>
-              <span class={record.bytesLost ? 'note bad' : 'note'}>{loss(record)}</span>
+              <Loss {...record} />
             </p>
             <Phases phases={record.phases} colourOf={colourOf} />
           </li>

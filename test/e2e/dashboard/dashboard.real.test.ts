@@ -130,7 +130,7 @@ it('shows cascades, jobs, losses and stale values, with markup in every text', a
   );
   await shows(panel('Maintenance'), /Not finishedStarted 5 min ago; last read from etcd just now/);
   await shows(panel('WAL held by slots'), '3 GBa2 slots, 1 lost');
-  await shows(panel('Failover history'), 'At least 8 kB of WAL lost');
+  await shows(panel('Failover history'), 'at least 8192 bytes of WAL');
   await shows(page.getByRole('main'), /Failing12 files waiting.*etcdUnreachable/);
   await shows(
     page.getByLabel('Backups'),

@@ -110,7 +110,9 @@ it('names paused replay, opens its runbook, and offers a remedy that works', asy
   await shows(runbook.locator('h1'), /standby/i);
   await photograph('3-runbook', runbook);
   await runbook.close();
-  const command = await finding.locator('.command code').textContent();
+  const printed = await finding.locator('.command code').textContent();
+  // The lab's machines have their files below a folder of their own.
+  const command = `${printed}`.replace('/etc/tenure/passwords.yml', db2.layout.passwords);
   const shown = { id: 'failover.replay-paused', member: 'db3', problem: '', impact: '' };
   await typeOn(db2, { ...shown, severity: 'warning', remedy: [{ text: '', command }] });
   await streams('db3');
@@ -153,7 +155,7 @@ it('ends a reinitialization, a restart, a pause and a resume with their success'
   expect(await why()).not.toContain('reinitialized');
 });
 
-it('withdraws the dry run of a switchover after a failover', async () => {
+it('claims no loss only once that is known, and then names the discarded commits', async () => {
   await streams('db2', 'db3');
   const synchronous = "SELECT count(*)::int FROM pg_stat_replication WHERE sync_state = 'quorum'";
   await expect.poll(() => db1.values(synchronous), PATIENCE).toEqual([2]);
@@ -175,13 +177,19 @@ it('withdraws the dry run of a switchover after a failover', async () => {
   await photograph('6-dry-run');
   await button('Cancel').click();
   await shows(labelled('Last failover'), 'Failover from db1');
+  expect(await labelled('Last failover').locator('[data-loss]').getAttribute('data-loss')).toBe(
+    'unknown',
+  );
   await photograph('7-unknown');
 
   await db1.powerOn();
+  await shows(labelled('Last failover'), /db1 had \d commits.*Read their rows/);
+  await shows(labelled('Discarded commits'), /db1 had \d commits.*restore-discarded \d+-/);
+  await shows(labelled('Discarded commits'), /orders.*3 inserts/);
   await photograph('8-discarded');
 });
 
-it('switches back', async () => {
+it('switches back, and says that this has lost nothing', async () => {
   await streams('db1');
   await button('Switchover').click();
   await page.getByLabel('New leader').selectOption('db1');
@@ -189,6 +197,8 @@ it('switches back', async () => {
   await button('Switch over').click();
   await shows(labelled('Recent actions'), 'Done Successfully switched over to "db1"');
   await shows(labelled('Last failover'), /^Switchover from db[23] to db1.*Failover from db1/);
+  const loss = labelled('Last failover').locator('[data-loss]').first();
+  await expect.poll(() => loss.getAttribute('data-loss'), PATIENCE).toBe('none');
   await page.setViewportSize({ width: 375, height: 700 });
   await photograph('9-phone');
   expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(375);
