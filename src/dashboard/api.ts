@@ -75,7 +75,7 @@ export function fetchPlan(candidate: string, login: Login | null): Promise<Switc
   return read(`api/db/switchover/plan${query}`, 'possible', PLAN_TIMEOUT_MS, login);
 }
 
-/** @param field tells the answer from the health check with which an older daemon answers any path */
+/** @param field tells the answer from the health check with which a daemon answers a path that it does not know */
 async function read<Body>(
   path: string,
   field: keyof Body,
@@ -96,7 +96,7 @@ async function read<Body>(
   if (response.status === 401) throw new LoginRequired(refusal(response, text));
   if (!response.ok) throw new Error(refusal(response, text));
   const body = jsonObject(text);
-  if (!(field in body)) throw new Error('unexpected answer; the daemon may be an older version');
+  if (!(field in body)) throw new Error('unexpected answer; the daemon does not know this request');
   return body as Body;
 }
 

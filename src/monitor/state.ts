@@ -33,7 +33,7 @@ const RECOVERY_JOBS: readonly string[] = [
   'restart',
   'reinitialize',
 ];
-/** Patroni and older daemons report a state but no job. */
+/** Patroni reports a state but no job. */
 const RECOVERY_STATES: readonly string[] = [
   'initializing new cluster',
   'creating replica',

@@ -69,7 +69,7 @@ export const clusterHealth = () =>
   z.object({
     /** The worst of the findings that are neither silenced nor explained by maintenance. */
     level: level(),
-    /** Absent: the daemon runs 0.6.0. */
+    /** Absent: unknown. */
     verdict: verdict().optional(),
     /** Present while the level is `unknown` only because checks are still to run. `first-checks`: since this daemon's start. */
     pending: z.enum(['first-checks', 'checks']).optional(),

@@ -71,7 +71,7 @@ const machineHealth = () =>
     files: fileFacts().optional(),
     /** The units that systemd would not start at boot. */
     disabledUnits: z.array(z.string()).optional(),
-    /** Present if the haproxy.cfg of an earlier release cannot be updated. */
+    /** Present if haproxy.cfg cannot be brought to the present rules. */
     haproxyRules: z.object({ file: z.string(), why: z.string() }).optional(),
     /** HAProxy runs with the plain rules. Absent if it does not answer. */
     haproxyWithoutLua: z.boolean().optional(),

@@ -97,11 +97,11 @@ export const limits = () =>
         multixact: z.number(),
       }),
     ),
-    /** The oldest prepared transactions, by GID. Earlier releases do not report them. */
-    prepared: z
-      .array(z.object({ name: z.string(), database: z.string(), openSeconds: z.number() }))
-      .optional(),
-    /** The databases that are closed or read-only for their owners. Null: there is none. Earlier releases omit it. */
+    /** The oldest prepared transactions, by GID. */
+    prepared: z.array(
+      z.object({ name: z.string(), database: z.string(), openSeconds: z.number() }),
+    ),
+    /** The databases that are closed or read-only for their owners. Null: there is none. Absent: unknown. */
     unwritable: z
       .object({
         /** The first ten. */

@@ -13,11 +13,6 @@ it.each<[string, Partial<Limits>, RegExp]>([
     { prepared: [{ ...OLD, name: 'pg_gid_16400_731' }] },
     /end it on the publisher/,
   ],
-  [
-    'one on an earlier release',
-    { horizons: [{ ...OLD, kind: 'prepared', pid: null, age: 1 }] },
-    /transactions.prepared/,
-  ],
 ])('judges prepared transactions: %s', (_name, limits, expected) => {
   const { findings } = examine(factsWith({ primary: { resources: { limits } } }));
   expect(JSON.stringify(findings)).toMatch(expected);

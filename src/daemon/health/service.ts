@@ -331,8 +331,7 @@ export class HealthService {
     const without = (why: string): MemberFacts => ({ name, diagnostics: { known: false, why } });
     if (name !== source && state === 'unknown')
       return { ...without(stale ?? state), unreachable: true };
-    if (name !== source && !checks)
-      return without('it runs Patroni or an older Tenure, or refuses this member');
+    if (name !== source && !checks) return without('it runs Patroni, or refuses this member');
     const key = this.#options.status.snapshot().cluster?.members.find((one) => one.name === name);
     return {
       name,

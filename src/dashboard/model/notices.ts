@@ -39,7 +39,7 @@ export function noticesOf({ actions = [], collectedAt }: ClusterStatus): Notice[
 
 /**
  * Whether the status has the action that the request began, and so replaces the answer. It never has a request that was
- * refused, or one that a member with an earlier release carries out.
+ * refused, or one that a member carries out without reporting its actions.
  */
 export function isInStatus(
   { kind, member, known }: Answer,

@@ -18,13 +18,11 @@ export function* checkPreparedTransactions(facts: Facts): Results {
       member: leader?.name ?? null,
       reason: leader?.stale ?? 'no primary reports the ages of its databases',
     };
-  // Earlier releases report them only among the oldest transactions.
-  const prepared = limits.prepared ?? limits.horizons.filter(({ kind }) => kind === 'prepared');
-  const open = prepared.filter(({ openSeconds }) => (openSeconds ?? 0) >= OPEN_SECONDS);
+  const open = limits.prepared.filter(({ openSeconds }) => openSeconds >= OPEN_SECONDS);
   if (open.length === 0) return;
   const sentences = open.map(
     ({ name, database, openSeconds }) =>
-      `The prepared transaction ${literal(name)} in database ${database} has been open for ${durationText(openSeconds ?? 0)}.`,
+      `The prepared transaction ${literal(name)} in database ${database} has been open for ${durationText(openSeconds)}.`,
   );
   yield {
     id: 'transactions.prepared',

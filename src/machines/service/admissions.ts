@@ -41,7 +41,9 @@ const REGISTRY_MS = 8000;
  * @throws Refusal
  */
 function checkRelease({ release }: Application): void {
-  const refusal = release ? releaseRefusal(release) : 'runs an earlier release than the cluster';
+  const refusal = release
+    ? releaseRefusal(release)
+    : 'has not been updated to the release of the cluster';
   if (refusal !== null)
     throw new Refusal(`this machine ${refusal}; install Tenure ${TENURE_VERSION} on it`);
 }

@@ -158,6 +158,7 @@ function member(number: number): MemberStatus {
         busiest: null,
         freezeAge: { xid: 200e6, multixact: 400e6 },
         oldDatabases: [],
+        prepared: [],
         horizons: [],
       },
     },
