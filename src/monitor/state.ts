@@ -116,14 +116,20 @@ function* standbyClusterProblems(collected: Collected): Generator<Problem> {
 /** A leader that still has its degradation has found no better member, or has not moved yet. */
 function* degradationProblems({ snapshot: { cluster } }: Collected): Generator<Problem> {
   for (const { name, tenure } of cluster?.members ?? []) {
-    const { degradation, followsRole, flapping } = tenure ?? {};
+    const { degradation, followsRole, flapping, gaveWay } = tenure ?? {};
     if (flapping?.length)
       yield [
         'failover.flapping-link',
         `${name} keeps losing and regaining its link to ${flapping.join(' and ')}`,
         name,
       ];
-    if (degradation === undefined || name !== cluster?.leader?.name) continue;
+    if (degradation === undefined) continue;
+    if (name !== cluster?.leader?.name) {
+      // A standby that lacks processor time is reported once it lags or answers late.
+      if (degradation !== 'starved' || gaveWay === degradation)
+        yield ['failover.degraded-standby', `${name} ${DEGRADATION_TEXTS[degradation]}`, name];
+      continue;
+    }
     const text = `the leader ${name} ${DEGRADATION_TEXTS[degradation]}`;
     const earlier = cluster.members.filter((one) => one.tenure?.gaveWay === degradation);
     const names = earlier.map((one) => one.name).join(' and ');

@@ -37,6 +37,7 @@ export type FaultId =
   | 'failover.no-member-key'
   | 'failover.not-promotable'
   | 'failover.degraded-primary'
+  | 'failover.degraded-standby'
   | 'failover.fault-follows-role'
   | 'failover.flapping-link'
   | 'failover.not-streaming'

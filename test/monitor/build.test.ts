@@ -301,3 +301,17 @@ test.each([
     expect(build({ members }).members[0]?.health.healthy).toBe(healthy);
   },
 );
+
+test.each([
+  [{ degradation: 'slow-disk' }, true],
+  [{ degradation: 'starved' }, false],
+  [{ degradation: 'starved', gaveWay: 'starved' }, true],
+] as const)('a standby with %j is a fault: %s', (sickness, isFault) => {
+  const members = view().members.map((one) =>
+    one.name === 'n2' ? { ...one, tenure: { version: '1', incarnation: null, ...sickness } } : one,
+  );
+  const { faults = [] } = build({ snapshot: replica({ cluster: { ...view(), members } }) });
+  expect(faults.map(({ id, member }) => `${id} ${member}`)).toEqual(
+    isFault ? ['failover.degraded-standby n2'] : [],
+  );
+});

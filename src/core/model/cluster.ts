@@ -229,6 +229,8 @@ export interface ReleaseNote {
   readonly cause: string;
   /** How long its PostgreSQL had been stopping or down; null if unknown. */
   readonly downMs: number | null;
+  /** Nobody asked for this switchover: the leader gave way because of a fault. */
+  readonly forFault?: true;
 }
 
 /**

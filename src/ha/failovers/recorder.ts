@@ -66,7 +66,7 @@ export class FailoverRecorder implements LoopObserver {
   #readFailedAt: number | undefined;
   #ownWal = NO_OWN_WAL;
   /** The reason of the last decision that leads to a release of the leader key. */
-  #releaseCause: string | null = null;
+  #release: Omit<ReleaseNote, 'downMs'> | null = null;
   /** This member's promotion, until its history file has been read. */
   #promotion: Promotion | null = null;
   /** This member's records, until they are seen in etcd. */
@@ -119,7 +119,10 @@ export class FailoverRecorder implements LoopObserver {
         (step) => step.do === 'resign' || (step.do === 'startJob' && step.job.kind === 'handover'),
       )
     )
-      this.#releaseCause = withRequester(why, request?.requestedBy);
+      this.#release = {
+        cause: withRequester(why, request?.requestedBy),
+        ...((rule === 'hand-over.damaged' || rule === 'hand-over.degraded') && { forFault: true }),
+      };
   }
 
   /** The local PostgreSQL has begun to accept writes. */
@@ -148,12 +151,14 @@ export class FailoverRecorder implements LoopObserver {
 
   #releaseNote(): ReleaseNote | undefined {
     const { clock, mask } = this.#options;
-    if (this.#releaseCause === null) return undefined;
+    const release = this.#release;
+    if (release === null) return undefined;
     const job = this.#options.job();
     const stoppingSince = job?.outcome === null ? job.stoppingSince : undefined;
     const since = stoppingSince ?? this.#seen?.memory.primaryDownSince ?? null;
     return {
-      cause: (mask?.(this.#releaseCause) ?? this.#releaseCause).slice(0, MAX_CAUSE_LENGTH),
+      ...release,
+      cause: (mask?.(release.cause) ?? release.cause).slice(0, MAX_CAUSE_LENGTH),
       downMs: since === null ? null : Math.round(clock.now() - since),
     };
   }

@@ -102,7 +102,7 @@ function newVacancy(
     ? `${from}: ${handover.note.cause}`
     : (loss?.cause ?? `${from} shut down and released the leader key`);
   return {
-    kind: loss === null && !crashLoop ? 'switchover' : 'failover',
+    kind: loss === null && !crashLoop && !handover?.note?.forFault ? 'switchover' : 'failover',
     from,
     cause: cause.slice(0, MAX_CAUSE_LENGTH),
     timeline,

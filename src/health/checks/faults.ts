@@ -60,6 +60,11 @@ const FAULTS: Readonly<Record<FaultId, Description>> = {
     advice:
       'Check the storage, the other programs and the limits of that machine, and whether the standbys have the same fault.',
   },
+  'failover.degraded-standby': {
+    severity: 'warning',
+    impact: 'It may confirm commits and answer reads slowly, and leads only as the last choice.',
+    advice: 'Check the storage, the other programs and the limits of that machine.',
+  },
   'failover.fault-follows-role': {
     severity: 'error',
     impact: 'Clients are served slowly or not at all. The role stays, because a move did not help.',

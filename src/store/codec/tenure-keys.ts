@@ -97,6 +97,7 @@ export function encodeHandover(handover: Omit<Handover, 'modRevision'>): string 
     candidate: handover.candidate ?? undefined,
     cause: handover.note?.cause,
     down_ms: handover.note?.downMs ?? undefined,
+    for_fault: handover.note?.forFault,
   });
 }
 
@@ -124,7 +125,11 @@ export function decodeHandover(kv: KeyValue | undefined, report: Report): Handov
     timeline: isTimeline(timeline) ? timeline : null,
     candidate: typeof candidate === 'string' ? candidate : null,
     ...(typeof cause === 'string' && {
-      note: { cause, downMs: isWhole(downMs) && downMs >= 0 ? downMs : null },
+      note: {
+        cause,
+        downMs: isWhole(downMs) && downMs >= 0 ? downMs : null,
+        ...(fields.for_fault === true && { forFault: true }),
+      },
     }),
     modRevision: kv.modRevision,
   };

@@ -72,6 +72,12 @@ describe('a record', () => {
       'n1: why',
     ],
     ['a crashed PostgreSQL', released({ floorLsn: null }), 'failover', 'n1: why'],
+    [
+      'a slow disk',
+      released({ note: { cause: 'why', downMs: 0, forFault: true } }),
+      'failover',
+      'n1: why',
+    ],
     ['a crash loop', { ...released(), members: [crashing] }, 'failover', 'n1: why'],
   ])('has the kind and cause of %s', (_, cluster, kind, cause) => {
     expect(derive(cluster)).toMatchObject({
