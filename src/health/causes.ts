@@ -98,6 +98,9 @@ function isUnreached(
   { id, member, subject, problem }: Finding,
 ): boolean {
   if (id === 'services.stopped') return member === name && problem.endsWith('does not answer.');
+  if (id === 'failover.member-down')
+    return member === name && statusOf(facts, name)?.state === 'unknown';
+  if (id === 'etcd.voter-down') return voterHost(facts, subject) === statusOf(facts, name)?.host;
   return id === 'poolers.unreachable' && hostIn(subject) === statusOf(facts, name)?.host;
 }
 

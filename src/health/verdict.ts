@@ -4,6 +4,7 @@ import type { ClusterHealth, Finding, TrackedFinding, Verdict } from '../protoco
 import { NO_REPORT_YET } from '../protocol/problem-texts.ts';
 import { WEAK_COMMIT_IDS } from './checks/commits.ts';
 import { kindOf } from './checks/index.ts';
+import { lacksOnlyRestPort } from './checks/paths.ts';
 import { type Facts, statusOf } from './facts.ts';
 import { isRaised } from './identity.ts';
 import { ISOLATED, isIsolated, mayBeIsolated } from './isolation.ts';
@@ -102,6 +103,8 @@ function commitsOf(facts: Facts, status: ClusterStatus, judged: Judged): Commits
   const mayWork =
     leader?.state === 'unknown' &&
     (leader.stale === NO_REPORT_YET || !status.etcd.reachable || mayBeIsolated(status));
+  if (leader && !mayWork && mayServe(status) && lacksOnlyRestPort(facts, leader.name))
+    return onPrimary(leader.name, status, judged);
   return mayWork || mayServe(status)
     ? without('unknown', `The leader ${leader?.name} does not answer, but may accept writes.`)
     : without('fail', 'No member accepts writes.');

@@ -374,7 +374,7 @@ export const clusterStatus = () =>
     /** This field and the next one are present while the mode is in force. */
     synchronousModeStrict: z.literal(true).optional(),
     failsafeMode: z.literal(true).optional(),
-    /** The machines that have a commit when the primary acknowledges it. Absent: no primary answers. */
+    /** The machines that have a commit when the primary acknowledges it, by `/sync` if it does not answer. Absent: unknown. */
     commitCopies: z.number().optional(),
     /** The standby that would win a failover now. Null: none could. */
     failoverCandidate: text(),

@@ -3,7 +3,7 @@ import { examineWithHistory } from '../../src/ctl/doctor/with-history.ts';
 import { endpoint, factsWith, known, UNKNOWN } from '../ctl/doctor/facts.ts';
 
 function report(reachable: boolean, ...lockedOut: string[]) {
-  const voters = [{ name: 'n2', host: '10.0.0.2', healthy: false, drained: false }];
+  const voters = ['n2', 'w'].map((name) => ({ name, host: name, healthy: false, drained: false }));
   return examineWithHistory(
     factsWith({
       both: { etcd: [endpoint({ readMs: UNKNOWN })] },
@@ -33,7 +33,11 @@ it('begins with the lockout on a machine that missed a rotation', () => {
   expect(findings[0]?.id).toBe('certificates.locked-out');
 });
 
-it.each(['member remove', 'edit-config'])('offers %s only with a quorum', (command) => {
+it('offers to remove no machine whose daemon answers', () => {
+  expect(JSON.stringify(report(true))).not.toContain('member remove n2');
+});
+
+it.each(['member remove w', 'edit-config'])('offers %s only with a quorum', (command) => {
   expect(JSON.stringify(report(true))).toContain(command);
   expect(JSON.stringify(report(false))).not.toContain(command);
 });

@@ -11,10 +11,12 @@ import {
   diagnosed,
   type Facts,
   hasOwnEtcd,
+  leaderOf,
   need,
   ownTimeout,
   type Results,
   type Step,
+  statusOf,
   step,
 } from '../facts.ts';
 import type { FindingKinds } from '../finding-kind.ts';
@@ -124,6 +126,9 @@ export function* checkEtcd(facts: Facts): Results {
     yield* checkStorage(facts, server);
 }
 
+const isRunning = (facts: Facts, name: string): boolean =>
+  name === leaderOf(facts) || (statusOf(facts, name)?.state ?? 'unknown') !== 'unknown';
+
 function* checkVoters(facts: Facts): Results {
   const { voters = [] } = facts.status.known ? facts.status.value.etcd : {};
   for (const { name, host, healthy, drained } of voters)
@@ -141,7 +146,8 @@ function* checkVoters(facts: Facts): Results {
                 `Start or reconnect ${name}. If it runs, restart etcd there`,
                 sudo(serviceCommand('restart', 'tenure-etcd')),
               ),
-              removeMember(facts, name),
+              // A machine whose daemon answers is not gone, and may be the primary.
+              ...(isRunning(facts, name) ? [] : [removeMember(facts, name)]),
             ]
           : [step(`Start etcd on ${host}, or replace that member.`)],
       };

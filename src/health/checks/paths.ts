@@ -1,7 +1,15 @@
 /** Where the failing paths between the machines meet. Each tenure-machine probes its paths to the others' PostgreSQL. */
 import { logCommand, sudo } from '../../base/system-commands.ts';
 import type { MachineReport, PathFault } from '../../protocol/machine-services.ts';
-import { type Facts, type Finding, type Results, type Step, statusOf, step } from '../facts.ts';
+import {
+  type Facts,
+  type Finding,
+  leaderOf,
+  type Results,
+  type Step,
+  statusOf,
+  step,
+} from '../facts.ts';
 
 interface Path {
   readonly from: string;
@@ -42,7 +50,7 @@ export function* checkPaths(facts: Facts, machines: readonly MachineReport[]): R
   );
   const failing = paths.filter((one) => one.fault !== null && isServerUp(facts, one, paths));
   const closed = machines.filter(({ health }) => health?.routes?.closed !== undefined);
-  if (failing.length > 0) yield pathsFail(failing, closed);
+  if (failing.length > 0) yield pathsFail(facts, failing, closed);
   for (const { name, health } of closed) {
     // services.stopped says that no client can connect there.
     const lacksHaproxy = health?.stopped.some(({ service }) => service === 'haproxy');
@@ -58,7 +66,21 @@ function isServerUp(facts: Facts, { to, fault }: Path, paths: readonly Path[]): 
   return /^(running|streaming|in archive recovery)$/.test(statusOf(facts, to)?.state ?? '');
 }
 
-function pathsFail(failing: readonly Path[], closed: readonly MachineReport[]): Finding {
+/** Whether the other machines reach this member's PostgreSQL, and only its daemon's port is closed to them. */
+export function lacksOnlyRestPort({ services }: Facts, name: string): boolean {
+  const machines = services?.known ? services.value : [];
+  const { address } = machines.find((one) => one.name === name) ?? {};
+  const paths = machines
+    .flatMap(({ health }) => health?.routes?.paths ?? [])
+    .filter(({ to }) => to === address);
+  return paths.length > 0 && paths.every(({ fault }) => fault === 'rest-port');
+}
+
+function pathsFail(
+  facts: Facts,
+  failing: readonly Path[],
+  closed: readonly MachineReport[],
+): Finding {
   const ends = [...new Set(failing.flatMap(({ from, to }) => [from, to]))].sort();
   const shared = ends.filter((name) => failing.every(({ from, to }) => [from, to].includes(name)));
   const [first, second] = shared;
@@ -72,9 +94,12 @@ function pathsFail(failing: readonly Path[], closed: readonly MachineReport[]): 
   );
   const where = second ? `between ${first} and ${second}` : `of ${first ?? ends.join(', ')}`;
   const names = closed.map(({ name }) => name).join(', ');
+  const leader = statusOf(facts, leaderOf(facts) ?? '');
+  // It then stands for the error that the leader does not answer.
+  const hidesLeader = leader?.state === 'unknown' && shared.includes(leader.name);
   return {
     id: 'services.path-fails',
-    severity: 'warning',
+    severity: hidesLeader ? 'error' : 'warning',
     member: null,
     subject: shared.join(' and ') || 'several links',
     problem: [problem, ...kinds.map(({ text }) => text)].join(' '),
