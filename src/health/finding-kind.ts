@@ -25,6 +25,8 @@ export interface FindingKind {
   readonly passes?: 'always' | 'under-load' | 'at-a-start';
   /** The same while the members or etcd are slow. */
   readonly passesWhileSlow?: true;
+  /** Its member has confirmed and recorded it, so it counts at once. */
+  readonly isConfirmed?: true;
   /** It reports one request from one member, so a timeout may only mean slowness. */
   readonly isRequest?: true;
   /** Its absence proves nothing without a primary, an answer to the login, or all its check's facts about the cluster. */

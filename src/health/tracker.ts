@@ -204,6 +204,7 @@ function hasLasted(
   { suspectAt, unexplainedMs, passingAt }: Times,
   { at, diagnosedAt, status }: Observation,
 ): boolean {
+  if (kindOf(finding.id).isConfirmed) return true;
   if (mayBeIsolated(status)) return false;
   const passing = passingAt !== undefined && at - passingAt < BRIEF_MS;
   const isSlowness = kindOf(finding.id).passes === 'always' && finding.maintenance === undefined;

@@ -2,7 +2,7 @@
 import { scaled } from '../base/time-scale.ts';
 import type { ClusterStatus } from '../protocol/cluster-status.ts';
 import type { Condition } from './events.ts';
-import { beganTogether, keyOf, toldIn } from './incidents.ts';
+import { beganTogether, keyOf, SYMPTOMS, toldIn } from './incidents.ts';
 import {
   type Journal,
   type Origin,
@@ -122,7 +122,8 @@ function delayOf({ kind, topic, content, isTold }: Change, wallMs: number): numb
 
 /**
  * A symptom is confirmed sooner than its cause, which may take a login to every member to find. The first message about an
- * incident therefore waits while the checks are confirming something. It does not wait if the writes have stopped.
+ * incident therefore waits while the checks are confirming something. It does not wait if the writes have stopped,
+ * or if it has an error that is no symptom.
  */
 export function awaitsCause(
   { topic, content, isTold }: Change,
@@ -131,6 +132,8 @@ export function awaitsCause(
 ): boolean {
   if (isTold || topic?.last.state === 'open') return false;
   if (!health?.confirming || ['wait', 'fail'].includes(health.verdict?.writes ?? '')) return false;
+  if (content.findings?.some(({ id, severity }) => severity === 'error' && !SYMPTOMS.test(id)))
+    return false;
   const ages = content.findings?.map(({ since }) => Math.abs(wallMs - Date.parse(since)));
   return ages?.every((age) => age < CAUSE_MS) === true;
 }

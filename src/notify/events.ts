@@ -40,7 +40,7 @@ export function incidentCondition(
 ): Condition {
   const active = all.filter((one) => !isMuted(one));
   const isNewError = (one: TrackedFinding): boolean =>
-    one.severity === 'error' && !(last && toldIn(last, one)?.severity === 'error');
+    last !== undefined && one.severity === 'error' && toldIn(last, one)?.severity !== 'error';
   const [first = all[0], ...others] = [...new Set([...active.filter(isNewError), ...active])];
   const findings = [first, ...others];
   const paragraphs = findings.slice(0, DESCRIBED_FINDINGS).flatMap(paragraphsOf);
@@ -57,7 +57,7 @@ export function incidentCondition(
     content: {
       event: 'finding',
       state: 'open',
-      severity: first.severity,
+      severity: findings.some(({ severity }) => severity === 'error') ? 'error' : 'warning',
       title: headline(first),
       details: [
         ...others.map((one) => `Also: ${headline(one)}`),

@@ -14,6 +14,10 @@ import type { Message, ToldFinding } from './message.ts';
 /** Findings begin together if they are first seen within this time. The costly checks need about a minute. */
 const TOGETHER_MS = 120_000;
 
+/** These say what fails, and not why. Any other finding of their incident is more likely its cause. */
+export const SYMPTOMS =
+  /^(archive\.failing|etcd\.(no-quorum|unreachable|voter-down)|poolers\.unreachable|services\.ports-closed|failover\.(lagging|member-down|no-[\w-]+|not-streaming|single-copy|slow))$/;
+
 type Machines = readonly Pick<ClusterStatus['members'][number], 'name' | 'host'>[];
 
 export interface Incident {
@@ -89,9 +93,12 @@ function continues({ last, silenced }: Topic, finding: TrackedFinding, all: Mach
 export const beganTogether = (one: string, other: string): boolean =>
   Math.abs(Date.parse(one) - Date.parse(other)) <= TOGETHER_MS;
 
-/** Among findings of one severity, one about a member is more likely the cause than one about the cluster, and so is the earlier. */
+/** Causes come before symptoms, errors before warnings, a member's findings before the cluster's, and then the earlier. */
 function byTellingPower(a: TrackedFinding, b: TrackedFinding): number {
   const rank = (one: TrackedFinding): number =>
-    4 * Number(isMuted(one)) + 2 * Number(one.severity !== 'error') + Number(one.member === null);
+    [isMuted(one), SYMPTOMS.test(one.id), one.severity !== 'error', one.member === null].reduce(
+      (sum, isLater) => 2 * sum + Number(isLater),
+      0,
+    );
   return rank(a) - rank(b) || Date.parse(a.since) - Date.parse(b.since) || 0;
 }

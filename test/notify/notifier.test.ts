@@ -305,18 +305,29 @@ describe('one incident', () => {
     expect(site.delivered.filter(({ state }) => state === 'cleared')).toHaveLength(1);
   });
 
-  it('waits for its cause while the checks confirm one, but not for long', async () => {
+  it('waits for its cause while the checks confirm one', async () => {
     site.confirming = true;
-    const alone = now('one copy', ERROR);
+    const alone = now('one copy', { ...ERROR, id: 'failover.single-copy' });
     await show(20, alone);
-    await show(31, alone, now('password', { severity: 'error' }));
+    await show(15, alone, now('password', { severity: 'error' }));
     expect(site.told).toEqual(['open db2: password']);
+  });
+
+  it('has its cause as the title, and the severity of its worst symptom', async () => {
+    await show(16, now('one copy', { ...ERROR, id: 'failover.single-copy' }), now('stopped'));
+    expect(site.delivered).toMatchObject([{ title: 'db2: stopped', severity: 'error' }]);
+  });
+
+  it('waits for a cause only for a limited time', async () => {
+    site.confirming = true;
+    await show(51, now('one copy', { ...ERROR, id: 'failover.single-copy' }));
+    expect(site.told).toEqual(['open one copy']);
   });
 
   it('does not wait for its cause when writes fail', async () => {
     site.confirming = true;
     site.verdict.writes = 'fail';
-    await show(16, now('no primary', ERROR));
+    await show(16, now('no primary', { ...ERROR, id: 'failover.no-primary' }));
     expect(site.told).toEqual(['open no primary']);
   });
 

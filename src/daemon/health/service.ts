@@ -241,7 +241,8 @@ export class HealthService {
     if (next !== null && next !== 'soon' && Object.keys(this.#collecting).length === 0)
       this.#collect('schedule', next).catch((error: unknown) => this.#report(error));
     for (const listener of this.#listeners) listener(status);
-    return next !== null || suspected.some(({ finding }) => !finding.costly);
+    // A notification waits while the status says that the checks are confirming something.
+    return next !== null || status.health?.confirming === true;
   }
 
   async #readSources(): Promise<void> {

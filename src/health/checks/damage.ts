@@ -17,6 +17,7 @@ import { unscanned } from './scans.ts';
 /** The status may be open to anyone, and must name no table. */
 export const DATA_FINDINGS: FindingKinds = {
   'data.damaged': {
+    isConfirmed: true,
     publicProblem: "A member's data are damaged.",
     publicImpact:
       'It gets no reads as a standby, takes no backups, and leads only as the last choice.',
@@ -26,6 +27,7 @@ export const DATA_FINDINGS: FindingKinds = {
     publicImpact: 'Damage to them may go unnoticed until a query reads it.',
   },
   'data.repaired': {
+    isConfirmed: true,
     publicProblem: "A member's data were damaged, and are sound again.",
     publicImpact: 'Its disk or memory may damage them again.',
   },
