@@ -118,6 +118,7 @@ export const JOBS: readonly Job[] = [
   ),
   chaos('takeovers', 'takeovers -- --count 6'),
   chaos('chaos-sick', 'sick'),
+  job('incidents', 'npm run incidents', { inputs: ['scripts/incidents/*'] }),
   ...['asynchronous', 'quorum', 'synchronous', 'failsafe'].map((mode) =>
     chaos(`chaos-${mode}`, `chaos -- --mode ${mode} --seed 20 --minutes 0.5`),
   ),

@@ -41,7 +41,8 @@ export interface Incident {
 const NOTHING: Heal = async () => undefined;
 const ONE_COPY: Writes = { writes: 'work', copies: 1 };
 const DAEMON = 'bin/tenure';
-const NO_ANSWER = /not available|not answer|unreachable|cannot reach|no answer|lease/;
+const NO_ANSWER =
+  /not available|not answer|unreachable|cannot reach|no answer|refuse connections|lease/;
 
 async function powerOff(machine: TestMachine, { off }: Scene): Promise<Heal> {
   off.add(machine);

@@ -2,11 +2,19 @@
 import { messageOf } from '../../src/base/errors.ts';
 import { subjectOf } from '../../src/notify/format.ts';
 import { keyOf } from '../../src/notify/incidents.ts';
+import { CHANGES_NOTHING } from '../../test/health/typed-remedies.ts';
 import { pause, waitFor } from '../../test/support/lab/index.ts';
 import type { Receiver } from '../../test/support/lab/receiver.ts';
 import type { Fault, Heal, Incident } from './catalogue.ts';
 import { socketOf } from './control.ts';
-import { FIRST_MESSAGE_MS, isDestructive, judge, type Observed, stepsOf } from './judge.ts';
+import {
+  FIRST_MESSAGE_MS,
+  isDestructive,
+  judge,
+  type Observed,
+  type Step,
+  stepsOf,
+} from './judge.ts';
 import { type Scene, silence } from './scene.ts';
 import { typeOn } from './shell.ts';
 
@@ -82,11 +90,18 @@ export class Play {
   }
 
   async #end(fault: Fault, heal: Heal, primary: string | undefined): Promise<void> {
-    const { endedBy, leaves } = fault;
-    const typed = await this.#typeRemedies(fault, primary);
-    if (endedBy === 'commands' && typed === 0) this.#failures.push('No message had a command.');
-    const isHealed = endedBy === 'hand' || typed === 0 || this.#failures.length > 0;
+    const { endedBy, needsDeletion, leaves } = fault;
+    const steps = this.#messages
+      .flatMap(stepsOf)
+      .filter((step) => step.command !== null && (needsDeletion || !isDestructive(step)));
+    const { looks = [], changes = [] } = Object.groupBy(steps, ({ command }) =>
+      CHANGES_NOTHING.test(command ?? '') ? 'looks' : 'changes',
+    );
+    await this.#type(looks, primary);
+    const isHealed = endedBy === 'hand' || changes.length === 0;
+    if (isHealed && endedBy === 'commands') this.#failures.push('No command changes anything.');
     if (isHealed) await heal();
+    await this.#type(changes, primary);
     this.#note(isHealed ? 'healed' : 'the remedies are typed');
     if (leaves !== undefined) return await this.#silence(leaves);
     const isClear = (): boolean => openIn(this.#messages).length === 0;
@@ -96,13 +111,12 @@ export class Play {
     await this.#until('the all-clear', ALL_CLEAR_MS, isClear);
   }
 
-  /** Types each command on the machine that its step names. @returns how many there were */
-  async #typeRemedies({ needsDeletion }: Fault, primary: string | undefined): Promise<number> {
+  /** Types each command on the machine that its step names. */
+  async #type(steps: readonly Step[], primary: string | undefined): Promise<void> {
     const scene = this.#scene;
     const typed = new Set<string>();
-    for (const step of this.#messages.flatMap(stepsOf)) {
-      const { text, command } = step;
-      if (command === null || (isDestructive(step) && !needsDeletion)) continue;
+    for (const { text, command } of steps) {
+      if (command === null) continue;
       const isLocal = /systemctl|journalctl|# on |\bdu\b|\bps\b/.test(command);
       const named = isLocal ? /\bdb\d\b/.exec(`${text} ${command}`)?.[0] : undefined;
       const machine = scene.machine(named ?? primary) ?? scene.site.machines[0];
@@ -115,7 +129,6 @@ export class Play {
       this.#note(isFine ? line : `${line}\n${output}`);
       if (!isFine) this.#failures.push(`This remedy exited with ${code}: ${command}`);
     }
-    return typed.size;
   }
 
   async #silence(id: string): Promise<void> {

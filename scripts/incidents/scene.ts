@@ -6,7 +6,7 @@ import type { ClusterStatus } from '../../src/protocol/cluster-status.ts';
 import { ask } from '../../test/health/machine-api.ts';
 import { NetworkedSite } from '../../test/machines/networked-site.ts';
 import { found, PORTS, succeeded, type TestMachine } from '../../test/machines/site.ts';
-import { connect, type Lab, Writer, waitFor } from '../../test/support/lab/index.ts';
+import { connect, type Lab, Writer, waitFor, within } from '../../test/support/lab/index.ts';
 import { mountDisk } from '../../test/support/lab/own-disk.ts';
 import { disconnect } from '../../test/support/lab/postgres.ts';
 import { type Receiver, startReceiver } from '../../test/support/lab/receiver.ts';
@@ -14,6 +14,7 @@ import { type Receiver, startReceiver } from '../../test/support/lab/receiver.ts
 /** The application inserts into the first table. Nothing reads the second, so that its pages can leave the buffers. */
 export const TABLES = { written: 'orders', idle: 'invoices' } as const;
 
+const STATUS_MS = 5000;
 const QUIET_MS = 180_000;
 /** These come from the versions that are installed. */
 const OF_VERSIONS = ['etcd.version', 'poolers.prepared-statements', 'poolers.startup-hang'];
@@ -86,8 +87,11 @@ export class Scene {
   async status(): Promise<ClusterStatus> {
     const views: ClusterStatus[] = [];
     for (const machine of this.site.machines.filter((one) => !this.off.has(one))) {
-      const text = await ask(machine, '/api/db/status').catch(() => null);
-      if (text === null) continue;
+      const text = await within(
+        STATUS_MS,
+        ask(machine, '/api/db/status').catch(() => undefined),
+      );
+      if (text === undefined) continue;
       const view: ClusterStatus = JSON.parse(text);
       if (view.etcd.reachable && view.leader?.name === view.source) return view;
       views.push(view);
