@@ -74,17 +74,18 @@ export class JobActions {
   }
 }
 
+const failureOf = (name: string, kind: Followed['kind']): string =>
+  kind === 'restart' ? `The restart of ${name} failed` : `${name} was not reinitialized`;
+
 function resultOfJob(name: string, kind: Followed['kind'], { ok, why }: Outcome): ActionResult {
-  if (kind === 'reinitialize')
-    return ok
-      ? {
-          result: 'running',
-          text: `${name} has a new copy of the data, and PostgreSQL is starting.`,
-        }
-      : { result: 'failed', text: `${name} was not reinitialized: ${sentence(why)}` };
-  return ok && !why.startsWith(NOT_RESTARTED)
+  if (!ok || why.startsWith(NOT_RESTARTED))
+    return { result: 'failed', text: `${failureOf(name, kind)}: ${sentence(why)}` };
+  return kind === 'restart'
     ? { result: 'succeeded', text: `PostgreSQL on ${name} was restarted.` }
-    : { result: 'failed', text: `The restart of ${name} failed: ${sentence(why)}` };
+    : {
+        result: 'running',
+        text: `${name} has a new copy of the data, and PostgreSQL is starting.`,
+      };
 }
 
 function resultOnceRunning(
@@ -98,8 +99,9 @@ function resultOnceRunning(
   if (kind === 'reinitialize' && (outcome.ok || isNewCopy))
     return { result: 'succeeded', text: `${name} was reinitialized, and runs on its new copy.` };
   const isFormerData = kind === 'reinitialize' && incarnation !== null && incarnation === before;
-  const now = isFormerData ? 'It runs on its former data again.' : 'PostgreSQL is running now.';
-  return { result: 'failed', text: `${resultOfJob(name, kind, outcome).text} ${now}` };
+  // The present state comes before the reason, which may be long.
+  const now = isFormerData ? ', and runs on its former data' : ', but PostgreSQL is running';
+  return { result: 'failed', text: `${failureOf(name, kind)}${now}: ${sentence(outcome.why)}` };
 }
 
 const sentence = (text: string): string => text.trim().replace(/\.?$/, '.');

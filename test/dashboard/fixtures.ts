@@ -140,7 +140,7 @@ export function action(changes: Partial<Action> = {}): Action {
     startedAt: NOW,
     endedAt: NOW,
     result: 'failed',
-    text: 'b was not reinitialized: pg_basebackup failed. It runs on its former data again.',
+    text: 'b was not reinitialized, and runs on its former data: pg_basebackup failed.',
     ...changes,
   };
 }

@@ -49,11 +49,13 @@ const shown = (): string[] => log.list().map(({ result, text }) => `${result}: $
 
 it('keeps the failure of a reinitialization after the member has started on its former data', async () => {
   await run(REINITIALIZE, new Error('pg_basebackup failed with the password secret'));
-  const failure = 'failed: n2 was not reinitialized: pg_basebackup failed with the password ***.';
-  expect(shown()).toEqual([failure]);
+  const why = 'pg_basebackup failed with the password ***.';
+  expect(shown()).toEqual([`failed: n2 was not reinitialized: ${why}`]);
   await run(START);
   runsOn('old');
-  expect(shown()).toEqual([`${failure} It runs on its former data again.`]);
+  expect(shown()).toEqual([
+    `failed: n2 was not reinitialized, and runs on its former data: ${why}`,
+  ]);
 });
 
 it('calls a reinitialization done only once PostgreSQL runs on the new copy', async () => {

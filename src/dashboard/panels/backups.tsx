@@ -85,7 +85,8 @@ function RestoreWindow({ backup, now }: { backup: BackupStatus; now: string }): 
   const { recovery, noUsableBackup = false } = backup;
   const { windows = [], faults = [], restorable = false } = recovery ?? {};
   const newest = windows.at(-1);
-  const absent = recovery === undefined ? 'Unknown' : 'None';
+  const isUnreadable = faults.some(({ kind }) => kind === 'unreadable');
+  const absent = recovery === undefined || isUnreadable ? 'Unknown' : 'None';
   return (
     <Figure
       name="Restore window"

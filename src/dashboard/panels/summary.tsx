@@ -23,7 +23,7 @@ export function Figure({ name, value, alarm, children }: FigureProps): VNode {
 }
 
 const ARCHIVE_STATES = { off: 'Off', ok: 'Working', failing: 'Failing' } as const;
-const REPLICATION_MODES = { off: 'Asynchronous', on: 'Synchronous', quorum: 'Quorum' } as const;
+const REPLICATION_MODES = { off: 'Async', on: 'Sync', quorum: 'Quorum' } as const;
 
 function archiveDetail(archive: ArchiveStatus | null, now: string): string {
   if (archive === null) return 'No report from a leader';
@@ -41,7 +41,7 @@ export function Summary({ status }: { status: ClusterStatus }): VNode {
   const archive = leading?.server?.archive ?? null;
   const healthy = members.filter(isWorking).length;
   const away = members.filter((member) => member.drained && !isWorking(member)).length;
-  const streaming = members.filter(({ state }) => state === 'streaming');
+  const streaming = members.filter((member) => member.state === 'streaming' && member !== leading);
   const synchronous = streaming.filter(hasSynchronousState).length;
   return (
     <dl class="summary full">

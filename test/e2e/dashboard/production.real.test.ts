@@ -129,7 +129,7 @@ it('ends a reinitialization with its failure, which a reloaded page and why show
     chmodSync(backups, 0o750);
   });
   await reinitialize('db3');
-  const failure = /db3 was not reinitialized: .*It runs on its former data again/s;
+  const failure = /db3 was not reinitialized, and runs on its former data: .*Permission denied/s;
   await shows(labelled('Outcome'), failure);
   await page.reload();
   await shows(labelled('Outcome').locator('.banner.bad'), failure);
