@@ -11,9 +11,6 @@ export const ISOLATED = 'failover.isolated';
 /** The findings that a machine makes about itself, without asking another. */
 const LOCAL = /^(certificates|data|disk|files)\.|^services\.stopped$/;
 
-const names = (members: readonly MemberStatus[]): string =>
-  new Intl.ListFormat('en').format(members.map(({ name }) => name));
-
 /** The members that give no answer at all, if they are at least half of the cluster. Otherwise none. */
 function unreachedHalf({ members, source }: ClusterStatus): MemberStatus[] {
   const unreached = members.filter(
@@ -23,11 +20,22 @@ function unreachedHalf({ members, source }: ClusterStatus): MemberStatus[] {
 }
 
 /** The members that the source of the status is cut off from. Empty: it is not isolated. */
-function cutOffFrom(facts: Facts): MemberStatus[] {
+function cutOffFrom(facts: Facts): string[] {
   if (!facts.status.known || facts.status.value.etcd.reachable) return [];
-  const unreached = unreachedHalf(facts.status.value);
+  const status = facts.status.value;
+  if (status.etcd.lastReadAt === null && status.members.length === 1)
+    return unreachedMachines(facts, status);
+  const unreached = unreachedHalf(status).map(({ name }) => name);
   // tenurectl may reach the members that the source does not.
-  return unreached.some(({ name }) => diagnosticsOf(facts, name)) ? [] : unreached;
+  return unreached.some((name) => diagnosticsOf(facts, name)) ? [] : unreached;
+}
+
+/** A daemon that has started without etcd knows no members, but its machine has the addresses of the others. */
+function unreachedMachines({ services }: Facts, { source }: ClusterStatus): string[] {
+  const others = services?.known ? services.value.filter(({ name }) => name !== source) : [];
+  return others.every(({ error }) => error?.includes('does not answer'))
+    ? others.map(({ name }) => name)
+    : [];
 }
 
 export const isIsolated = (facts: Facts): boolean => cutOffFrom(facts).length > 0;
@@ -44,7 +52,7 @@ export function* checkIsolation(facts: Facts): Results {
   const unreached = cutOffFrom(facts);
   if (!facts.status.known || unreached.length === 0) return;
   const { source } = facts.status.value;
-  const others = names(unreached);
+  const others = unreached.join(' nor ');
   yield {
     id: ISOLATED,
     severity: 'error',

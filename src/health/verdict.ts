@@ -28,9 +28,15 @@ export function verdictOf(facts: Facts, status: ClusterStatus, judged: Judged): 
   const commits = commitsOf(facts, status, judged);
   const move = plannedMove(status);
   // An outage is shown at once, although its finding causes no alert until it has lasted.
-  const isOutage = commits.writes !== 'work' && move === null && !mayBeIsolated(status);
-  const urgent = judged.suspected.filter((one) => isOutage && isAboutWrites(status, one));
+  const isOutage =
+    commits.writes !== 'work' && move === null && !isElecting(status) && !mayBeIsolated(status);
+  // The finding that says so may have been replaced by its cause.
+  const isUrgent = (one: Finding): boolean =>
+    isAboutWrites(status, one) || (commits.writes !== 'unknown' && one.severity === 'error');
+  const urgent = isOutage ? judged.suspected.filter(isUrgent) : [];
   const worst = worstOf(status, [...judged.findings, ...urgent].filter(isRaised));
+  if (isElecting(status) && move === null && worst?.severity !== 'error')
+    return { level: worst?.severity ?? 'unknown', headline: 'The leader is changing.', ...commits };
   if (worst !== undefined) return { level: worst.severity, headline: worst.problem, ...commits };
   const planned =
     judged.maintenance[0] ?? judged.findings.find((one) => one.maintenance)?.maintenance ?? move;
@@ -54,6 +60,14 @@ function plannedMove({ members, leader }: ClusterStatus): string | null {
   const { name, job } = members.find((one) => one.name === leader?.name) ?? {};
   if (job?.kind === 'handover') return `${name} is switching over`;
   return job?.kind === 'restart' ? `${name} is restarting` : null;
+}
+
+/** While every daemon answers, an election is most often the second half of a switchover, and takes a moment. */
+function isElecting({ state, members }: ClusterStatus): boolean {
+  return (
+    state === 'failover_in_progress' &&
+    members.every((one) => one.state !== 'unknown' || one.drained !== undefined)
+  );
 }
 
 /** A standby can make the commits wait, but only a fault of the leader or the cluster makes them fail. */
@@ -94,10 +108,10 @@ const without = (writes: 'fail' | 'unknown', commits: string): Commits => ({
 
 function commitsOf(facts: Facts, status: ClusterStatus, judged: Judged): Commits {
   const leader = statusOf(facts, status.leader?.name ?? '');
-  if (leader?.server?.inRecovery === false) return onPrimary(leader.name, status, judged);
   const knowsNoMembers = !status.etcd.reachable && status.etcd.lastReadAt === null;
   if (isIsolated(facts) || knowsNoMembers)
     return without('unknown', `${status.source} cannot tell whether the cluster accepts writes.`);
+  if (leader?.server?.inRecovery === false) return onPrimary(leader.name, status, judged);
   if (leader?.role === 'standby_leader')
     return without('unknown', 'This is a standby cluster, so writes go to its primary cluster.');
   const mayWork =

@@ -145,6 +145,27 @@ describe('a standby that is cut off from everything', () => {
     expect(text).not.toMatch(/accepts no writes|recover|member remove/);
   });
 
+  it('says the same after a reboot, when it knows no members', () => {
+    const error = 'its tenure-machine does not answer (no route)';
+    const machine = (name: string) => ({ name, address: name, onlyVoter: false, services: [] });
+    const rebooted: Changes = {
+      status: {
+        ...ISOLATED.status,
+        etcd: { reachable: false, lastReadAt: null },
+        leader: null,
+        members: statusWith(ISOLATED).members.slice(1),
+        faults: [fault('etcd.unreachable', 'n2')],
+      },
+      facts: {
+        ...ISOLATED.facts,
+        leader: UNKNOWN,
+        members: [{ name: 'n2', diagnostics: UNKNOWN }],
+        services: known([machine('n2'), { ...machine('10.0.0.1'), error }]),
+      },
+    };
+    expect(new Daemon().sees(120, rebooted)).toEqual(['failover.isolated']);
+  });
+
   it('still reports its own faults', () => {
     const changes = { ...ISOLATED.status, faults: [fault('data.damaged', 'n2')] };
     expect(new Daemon().sees(15, { ...ISOLATED, status: changes })).toEqual([
@@ -175,6 +196,15 @@ it('calls a switchover maintenance, although the writes stop', () => {
   expect(daemon.health.verdict).toMatchObject({ level: 'ok', headline: 'The cluster is healthy.' });
   daemon.sees(5, { primary: { server: null, state: 'stopping', job: { kind: 'handover' } } });
   expect(daemon.health.verdict).toMatchObject({ level: 'maintenance', writes: 'fail' });
+  daemon.sees(5, {
+    primary: { server: null, state: 'stopped' },
+    status: { state: 'failover_in_progress', leader: null },
+    facts: { leader: known(null) },
+  });
+  expect(daemon.health.verdict).toMatchObject({
+    level: 'unknown',
+    headline: 'The leader is changing.',
+  });
 });
 
 it('is never healthy beside an error', () => {
