@@ -616,6 +616,7 @@ export class Status implements StatusSource {
   #member(postgres: PostgresFacts | null): MemberFacts {
     return {
       postgres,
+      observedAt: this.#observedSince,
       job: this.#job(),
       memory: this.#memory,
       gone: this.#goneReason !== null,

@@ -139,6 +139,22 @@ it('tells a fenced PostgreSQL from a later crash', () => {
   expect(status.snapshot().state).toBe('crashed');
 });
 
+it.each([
+  ['handover', given.running(given.primarySql()), 'stopped'],
+  ['start', given.stopped('shut down'), 'starting'],
+] as const)('is not crashed just after a %s', (kind, before, state) => {
+  const endedAt = clock.now();
+  const job = { kind, startedAt: 0, outcome: { ok: true, why: '', endedAt } } as JobState;
+  const status = made(undefined, {}, job);
+  status.observedCluster(given.leader().cluster, given.memory({ lastRole: 'primary' }));
+  status.observedPostgres(before, endedAt - 1);
+  if (kind === 'handover') status.serverGone('the postmaster has exited');
+  expect([status.snapshot().state, status.record(true).state]).toEqual([state, state]);
+  status.observedPostgres(given.running(given.primarySql()), clock.now() + 1);
+  status.serverGone('the postmaster has exited');
+  expect(status.snapshot().state).toBe('crashed');
+});
+
 it('calls a fenced primary stopped once it has exited', () => {
   const facts = {
     postgres: given.stopped('shut down'),

@@ -6,6 +6,8 @@ import type { JobState, MemberRole, MemberState, PostgresFacts } from './model.t
 export interface MemberFacts {
   /** Null before PostgreSQL is first observed. */
   readonly postgres: PostgresFacts | null;
+  /** When that observation began. */
+  readonly observedAt?: number;
   /** The latest job, whether or not it has ended. */
   readonly job: JobState | null;
   /** Null before the first HA cycle. */
@@ -43,8 +45,19 @@ function isRestarting(latest: JobState | null): boolean {
   return job?.kind === 'restart' && job.stoppingSince !== undefined;
 }
 
+/**
+ * The state of a server that is missing without a known reason. An observation from before the end of a job does not
+ * show what that job has done, as when a switchover has stopped the server or a start has brought it back.
+ */
+function whenMissing(job: JobState | null, observedAt = Number.POSITIVE_INFINITY): MemberState {
+  if (!job?.outcome?.ok || job.outcome.endedAt <= observedAt) return 'crashed';
+  if (job.kind === 'stop' || job.kind === 'handover') return 'stopped';
+  return job.kind === 'start' || job.kind === 'restart' ? 'starting' : 'crashed';
+}
+
 export function memberState({
   postgres,
+  observedAt,
   job: latest,
   memory,
   gone,
@@ -66,9 +79,9 @@ export function memberState({
     if (last === 'start' || postgres.damagedFiles !== undefined) return 'start failed';
     if (last === 'restart') return 'restart failed';
     const planned = fenced || ['stop', 'handover', 'reinitialize'].includes(latest?.kind ?? '');
-    return lastRole !== null && !planned && !paused ? 'crashed' : 'stopped';
+    return lastRole !== null && !planned && !paused ? whenMissing(latest, observedAt) : 'stopped';
   }
-  if (gone) return fenced ? 'stopping' : 'crashed';
+  if (gone) return fenced ? 'stopping' : whenMissing(latest, observedAt);
   // While the disk is slow to respond, it is unknown whether a server runs, so other members must not rely on one.
   const known = postgres.postmaster.kind === 'alive' || postgres.sql.known || lastRole !== null;
   return postgres.ready === 'rejecting' || !known ? 'starting' : 'running';
