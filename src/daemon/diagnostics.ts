@@ -1,8 +1,9 @@
 /** Assembles this member's diagnostics for the costly health checks. */
 
-import type { Clock } from '../base/clock.ts';
+import { type Clock, within } from '../base/clock.ts';
 import { certificateDates } from '../base/net/certificates.ts';
 import { staggered } from '../base/staggered.ts';
+import { temporaryFault } from '../base/temporary-space.ts';
 import {
   accessList,
   ignoredAccessKeys,
@@ -37,6 +38,7 @@ import { findKeptData } from './site-copy-folder.ts';
 
 /** Between the starts of two parts, unless the first has ended. `doctor` waits 7 s, and a part can take 5.5 s. */
 const STEP_MS = { doctor: 250, unattended: 5000 };
+const TEMPORARY_MS = 4000;
 
 export interface CollectionOptions {
   readonly unattended?: boolean;
@@ -88,7 +90,7 @@ export async function collectDiagnostics(
   const formerData = snapshot.settings.standbyCluster
     ? undefined
     : findKeptData(clock, local().postgresql.data_dir);
-  const [poolers, server, etcd, backup, inventory, files] = await Promise.all([
+  const [poolers, server, etcd, backup, inventory, files, temporary] = await Promise.all([
     inTurn(() => readPoolers?.()),
     inTurn(() => postgres.read(earlier ? [] : others, poolerUsers(local()))),
     earlierEtcd ??
@@ -98,6 +100,7 @@ export async function collectDiagnostics(
     inTurn(() => backups?.()),
     inTurn(() => software()),
     inTurn(() => readFiles?.()),
+    within(clock, TEMPORARY_MS, 'the temporary directory', temporaryFault()).catch(() => null),
   ]).finally(() => {
     overloaded = wasOverloaded();
   });
@@ -119,6 +122,7 @@ export async function collectDiagnostics(
     files,
     ...(snapshot.sortOrder === 'different' && { sortsDifferently: true }),
     ...(snapshot.indexHold === 'outdated' && { rebuildsIndexes: true }),
+    ...(temporary && { temporaryFault: temporary }),
     data: data?.(),
     access: accessOf(snapshot),
     backup,

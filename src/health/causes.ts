@@ -35,6 +35,10 @@ type Follows = (facts: Facts, cause: Finding, finding: Finding) => boolean;
 const lacksStandby: Follows = (_facts, _cause, { id, problem }) =>
   id === 'failover.no-takeover' && /standby(?! cluster)|nofailover/.test(problem);
 
+/** The temporary directory is on the root file system unless it has its own. */
+const explainsTemporary: Follows = (_facts, { member, subject }, finding) =>
+  finding.id === 'disk.temporary' && finding.member === member && subject === '/';
+
 const lacksRemoteStream: Follows = (_facts, _cause, { id }) => id === 'failover.no-remote-stream';
 
 /** By the id of the cause. */
@@ -53,6 +57,13 @@ const CONSEQUENCES: Readonly<Record<string, Follows>> = {
     id === 'etcd.voter-down' || (id === 'etcd.unreachable' && subject !== undefined),
   'failover.commits-wait': (_facts, { member }, finding) =>
     finding.id === 'failover.replay-paused' && finding.member === member,
+  // Node.js names no path when a write fails.
+  'disk.temporary': (_facts, { member, subject }, { id, problem, ...finding }) =>
+    /^(backup|files)\./.test(id) &&
+    (finding.member ?? member) === member &&
+    (problem.includes(`${subject}/tenure-`) || problem.includes('ENOSPC')),
+  'disk.full': explainsTemporary,
+  'disk.space': explainsTemporary,
   'etcd.slow-disk': (_facts, _cause, { id }) => id === 'etcd.slow',
   'services.stopped': (facts, { member, subject: unit }, finding) => {
     const { id, subject } = finding;
@@ -97,6 +108,7 @@ function isUnreached(
   name: string,
   { id, member, subject, problem }: Finding,
 ): boolean {
+  if (id === 'failover.api-unreachable') return member === name;
   if (id === 'services.stopped') return member === name && problem.endsWith('does not answer.');
   if (id === 'failover.member-down')
     return member === name && statusOf(facts, name)?.state === 'unknown';
@@ -128,7 +140,7 @@ function voterHost({ status }: Facts, name: string | undefined): string | undefi
 
 function isOff({ status }: Facts, host: string): boolean {
   const there = status.known ? status.value.members.filter((one) => one.host === host) : [];
-  return there.length > 0 && there.every(({ state }) => state === 'unknown');
+  return there.length > 0 && there.every(({ state, runs }) => state === 'unknown' && !runs);
 }
 
 /**

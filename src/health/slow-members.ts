@@ -46,11 +46,21 @@ export function streamsFromLeader({ members, leader }: ClusterStatus): boolean {
   );
 }
 
+/** Whether a member whose daemon gives no answer still has a WAL stream to or from another one. */
+export function stillStreams(status: ClusterStatus, name: string | null): boolean {
+  const member = status.members.find((one) => one.name === name);
+  if (member?.state !== 'unknown') return false;
+  return name === status.leader?.name
+    ? streamsFromLeader(status)
+    : Boolean(member.replication?.upstream);
+}
+
 /** Whether a leader that gives no answer may well accept writes: it has its lease, and no standby has lost it. */
 export function mayServe(status: ClusterStatus): boolean {
   const { members, leader, etcd } = status;
   const holder = members.find(({ name }) => name === leader?.name);
   if (holder === undefined) return false;
+  if (holder.runs) return true;
   if (streamsFromLeader(status)) return etcd.reachable || timesOut(holder);
   return (
     timesOut(holder) &&

@@ -11,7 +11,7 @@ import { allFindings } from './examine.ts';
 import { findingKey } from './identity.ts';
 import { mayBeIsolated } from './isolation.ts';
 import { explain } from './maintenance.ts';
-import { SLOW } from './slow-members.ts';
+import { SLOW, stillStreams } from './slow-members.ts';
 
 /** How long a finding must last. Just under two rounds of 5 s. */
 const BRIEF_MS = scaled(9000);
@@ -210,6 +210,9 @@ function hasLasted(
   const isSlowness = kindOf(finding.id).passes === 'always' && finding.maintenance === undefined;
   const passingMs = isSlowness ? SLOWNESS_MS : PASSING_MS;
   if (unexplainedMs < (passing ? passingMs : BRIEF_MS)) return false;
+  // If only its REST port is blocked, the next renewal of its lease shows that, a third of the ttl later.
+  if (finding.id === 'failover.member-down' && stillStreams(status, finding.member))
+    return unexplainedMs >= status.ttlMs / 2;
   if (!finding.costly) return true;
   // One slow answer, or members that were asked before and after a change, must not count.
   return diagnosedAt[unexplainedMs < SECOND_COLLECTION_MS ? 'oldest' : 'newest'] > suspectAt;

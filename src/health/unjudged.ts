@@ -50,7 +50,8 @@ function onMember(facts: Facts, { id, member }: Finding): boolean {
   const status = statusOf(facts, member ?? '');
   if (status === undefined || !id.startsWith('failover.')) return false;
   if (status.stale === NO_REPORT_YET) return true;
-  if (id === 'failover.member-down') return status.server === null;
+  if (id === 'failover.member-down') return status.server === null && !status.runs;
+  if (id === 'failover.api-unreachable') return status.slow === true;
   if (id === 'failover.not-streaming' || id === 'failover.wal-gone') {
     const looks = !status.drained && statusOf(facts, leaderOf(facts) ?? '')?.server;
     return !looks && status.state !== 'streaming';

@@ -8,7 +8,7 @@ import { lacksOnlyRestPort } from './checks/paths.ts';
 import { type Facts, statusOf } from './facts.ts';
 import { isRaised } from './identity.ts';
 import { ISOLATED, isIsolated, mayBeIsolated } from './isolation.ts';
-import { mayServe } from './slow-members.ts';
+import { mayServe, streamsFromLeader } from './slow-members.ts';
 
 type Shown = Finding & Partial<TrackedFinding>;
 type Commits = Pick<Verdict, 'writes' | 'copies' | 'commits'>;
@@ -117,8 +117,10 @@ function commitsOf(facts: Facts, status: ClusterStatus, judged: Judged): Commits
   const mayWork =
     leader?.state === 'unknown' &&
     (leader.stale === NO_REPORT_YET || !status.etcd.reachable || mayBeIsolated(status));
-  if (leader && !mayWork && mayServe(status) && lacksOnlyRestPort(facts, leader.name))
-    return onPrimary(leader.name, status, judged);
+  const serves = leader?.runs
+    ? streamsFromLeader(status)
+    : mayServe(status) && lacksOnlyRestPort(facts, leader?.name ?? '');
+  if (leader && !mayWork && serves) return onPrimary(leader.name, status, judged);
   return mayWork || mayServe(status)
     ? without('unknown', `The leader ${leader?.name} does not answer, but may accept writes.`)
     : without('fail', 'No member accepts writes.');

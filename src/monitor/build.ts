@@ -202,6 +202,7 @@ function memberStatus(
     timeline: report?.timeline ?? key?.timeline ?? null,
     stale: staleness(collected.snapshot.now, member),
     ...(member.slow && hasLease(collected.snapshot, member) && { slow: true }),
+    ...(runsUnreached(collected.snapshot, member) && { runs: true }),
     observedAt: isoTime(collected, sampledAt(member)),
     pendingRestart: (report ?? key)?.pendingRestart ?? false,
     ...(key?.tenure?.refusal && key.leaseId !== null && { refusedRelease: key.tenure.refusal }),
@@ -227,6 +228,13 @@ function hasLease(
 ): boolean {
   const isRecent = clusterReadAt !== null && now - clusterReadAt < settings.ttlMs;
   return isRecent && goneSince === null && Boolean(key?.leaseId);
+}
+
+/** A renewal after the first failed check proves that the daemon lives, so its member key is current too. */
+function runsUnreached({ settings }: Snapshot, member: CollectedMember): boolean {
+  const { report, slow, failingAt, leaseExpiresAt, key, goneSince } = member;
+  if (report !== null || slow || goneSince !== null || key?.state !== 'running') return false;
+  return failingAt !== undefined && (leaseExpiresAt ?? 0) - settings.ttlMs > failingAt;
 }
 
 /** The last key of a dead primary still says `primary` after another member has taken over. */

@@ -33,6 +33,8 @@ export interface CollectedMember extends CheckResults {
   readonly key: Member | null;
   /** Since when the key is missing from etcd. */
   readonly goneSince: number | null;
+  /** According to etcd, which is asked only while the member does not answer. */
+  readonly leaseExpiresAt?: number | null;
 }
 
 /** When the values in the member's report were read from its PostgreSQL. */

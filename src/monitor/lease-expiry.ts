@@ -1,4 +1,4 @@
-/** Asks etcd when the leader's lease expires, for a leader that is dead or does not report it. */
+/** Asks etcd when a lease expires, for a member that does not answer or a leader that does not report it. */
 import { type Clock, within } from '../base/clock.ts';
 
 /** A later answer serves the next collection. */
@@ -11,32 +11,36 @@ export type LeaseRemaining = (leaseId: string) => Promise<{ readonly leftMs: num
 export class LeaseExpiry {
   readonly #clock: Clock;
   readonly #remaining: LeaseRemaining;
-  #asking = false;
-  #last: { readonly leaseId: string; readonly at: number; readonly leftMs: number } | null = null;
+  readonly #asking = new Set<string>();
+  readonly #answers = new Map<string, { readonly at: number; readonly leftMs: number }>();
 
   constructor(clock: Clock, remaining: LeaseRemaining) {
     this.#clock = clock;
     this.#remaining = remaining;
   }
 
-  /** One request at a time. Never rejects. */
-  async refresh(leaseId: string): Promise<void> {
-    if (this.#asking) return;
-    this.#asking = true;
-    const answer = this.#remaining(leaseId)
-      .then(({ leftMs }) => {
-        this.#last = { leaseId, leftMs, at: this.#clock.now() };
-      })
-      .finally(() => {
-        this.#asking = false;
-      });
-    await within(this.#clock, WAIT_MS, 'etcd', answer).catch(() => undefined);
+  /** Forgets all other leases. Never rejects. */
+  async refresh(leaseIds: readonly string[]): Promise<void> {
+    for (const known of this.#answers.keys())
+      if (!leaseIds.includes(known)) this.#answers.delete(known);
+    const asked = leaseIds.filter((id) => !this.#asking.has(id)).map((id) => this.#ask(id));
+    if (asked.length > 0)
+      await within(this.#clock, WAIT_MS, 'etcd', Promise.allSettled(asked)).catch(() => undefined);
+  }
+
+  async #ask(leaseId: string): Promise<void> {
+    this.#asking.add(leaseId);
+    try {
+      const { leftMs } = await this.#remaining(leaseId);
+      this.#answers.set(leaseId, { leftMs, at: this.#clock.now() });
+    } finally {
+      this.#asking.delete(leaseId);
+    }
   }
 
   /** Monotonic ms; null: unknown. */
-  of(leaseId: string | null): number | null {
-    if (this.#last?.leaseId !== leaseId) return null;
-    const { at, leftMs } = this.#last;
-    return this.#clock.now() - at < VALID_MS ? at + leftMs : null;
+  of(leaseId: string | null | undefined): number | null {
+    const answer = this.#answers.get(leaseId ?? '');
+    return answer && this.#clock.now() - answer.at < VALID_MS ? answer.at + answer.leftMs : null;
   }
 }

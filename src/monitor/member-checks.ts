@@ -36,6 +36,8 @@ export interface CheckResults {
   readonly failure: string | null;
   /** That failure is a `SlowAnswer`. */
   readonly slow?: boolean;
+  /** When the first of the failed checks in a row ended, monotonic ms. */
+  readonly failingAt?: number | undefined;
   readonly report: Report | null;
   /** When the member last reported, monotonic ms. */
   readonly reportedAt: number | null;
@@ -106,8 +108,9 @@ export class MemberChecks {
       if (sequence !== this.#sequence || this.#closed) return;
       this.#running = null;
       const health = this.#count(found.failure, this.#clock.now() - startedAt);
-      this.#results = { ...this.#results, slow: false, ...found, health };
       const failed = found.failure !== null;
+      const failingAt = failed ? (this.#results.failingAt ?? this.#clock.now()) : undefined;
+      this.#results = { ...this.#results, slow: false, ...found, health, failingAt };
       const onTick = INTERVAL_MS - RETRY_MS + untilTick(this.#clock, RETRY_MS);
       const pauseMs = failed && health.healthy ? RETRY_MS : onTick;
       // The cheap check relies on the last HA cycle, so it must not clear a failure that a query found.

@@ -125,7 +125,7 @@ export class Monitor {
   async #collect(): Promise<ClusterStatus> {
     this.#followEtcd();
     await this.#roster.refresh();
-    await this.#refreshLease();
+    await this.#refreshLeases();
     const snapshot = this.#options.status.snapshot();
     const members = this.#roster.members();
     const primary = primaryOf({ snapshot, members });
@@ -141,8 +141,8 @@ export class Monitor {
         members.flatMap(({ name, failure }) => (failure === null ? name : [])),
       ),
       wallMs: this.#options.clock.wall().getTime(),
-      members,
-      leaseExpiresAt: this.#lease.of(snapshot.cluster?.leader?.leaseId ?? null),
+      members: members.map((one) => ({ ...one, leaseExpiresAt: this.#lease.of(one.key?.leaseId) })),
+      leaseExpiresAt: this.#lease.of(snapshot.cluster?.leader?.leaseId),
       failovers: this.#options.failovers(),
       totals: this.#totals,
       primaryChangedAt: this.#primaryChangedAt,
@@ -162,13 +162,19 @@ export class Monitor {
     };
   }
 
-  async #refreshLease(): Promise<void> {
+  async #refreshLeases(): Promise<void> {
     const snapshot = this.#options.status.snapshot();
     const leader = snapshot.cluster?.leader;
-    if (!leader?.leaseId || this.#closed.signal.aborted) return;
+    if (this.#closed.signal.aborted) return;
     if (!readsEtcd(snapshot, this.#options.status.clusterUnreadable)) return;
-    const { report } = this.#roster.members().find(({ name }) => name === leader.name) ?? {};
-    if (!report?.leaseLeftMs) await this.#lease.refresh(leader.leaseId);
+    const members = this.#roster.members();
+    const { report } = members.find(({ name }) => name === leader?.name) ?? {};
+    const silent = members.filter((one) => one.failure && !one.report && one.goneSince === null);
+    const leases = [
+      report?.leaseLeftMs ? null : leader?.leaseId,
+      ...silent.map(({ key }) => key?.leaseId),
+    ];
+    await this.#lease.refresh([...new Set(leases.flatMap((id) => id || []))]);
   }
 
   #probes(name: string): Probes {

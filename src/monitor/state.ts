@@ -237,6 +237,7 @@ function* memberProblems(collected: Collected, member: MemberStatus): Generator<
   if (job !== null && RECOVERY_JOBS.includes(job.kind))
     return yield ['recovery', `${name}: ${job.kind} in progress`];
   if (RECOVERY_STATES.includes(state)) return yield ['recovery', `${name}: ${state}`];
+  if (member.runs) return yield ['failover.api-unreachable', `${name} runs, but ${stale}`];
   if (server === null) return yield ['failover.member-down', `${name}: ${stale}`];
   if (stale !== null) yield ['note', `${name}: ${stale}`];
   if (goneSince !== null)

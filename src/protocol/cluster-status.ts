@@ -34,6 +34,7 @@ export type FaultId =
   | 'failover.no-synchronous-standby'
   | 'failover.single-copy'
   | 'failover.member-down'
+  | 'failover.api-unreachable'
   | 'failover.no-member-key'
   | 'failover.not-promotable'
   | 'failover.degraded-primary'

@@ -385,6 +385,8 @@ export function diagnosticsSchema() {
     backup: backupUse().optional(),
     /** The folder with this member's data from before `rejoin-site`, at a site that has been promoted since. */
     formerData: z.string().optional(),
+    /** Present while the daemon cannot write to its directory for temporary files. */
+    temporaryFault: z.object({ path: z.string(), error: z.string() }).optional(),
     /** The daemon got too little processor time meanwhile, so its timeouts prove nothing. */
     overloaded: z.boolean().optional(),
     etcd: z.array(endpoint()),

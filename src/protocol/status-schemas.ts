@@ -209,6 +209,8 @@ export const member = () =>
     stale: text(),
     /** Its daemon's answer timed out, although its port accepts connections and its lease has not expired. */
     slow: z.literal(true).optional(),
+    /** Its daemon cannot be reached, but has renewed its lease since, and its member key says that PostgreSQL runs. */
+    runs: z.literal(true).optional(),
     /** When the values were observed. */
     observedAt: text(),
     pendingRestart: z.boolean(),

@@ -1,5 +1,6 @@
 /** A guess never hides a fact, and the status, `list`, `why` and `doctor` give one verdict. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
+import { temporaryFault } from '../../src/base/temporary-space.ts';
 import { reportText } from '../../src/ctl/doctor/command.ts';
 import { examineWithHistory } from '../../src/ctl/doctor/with-history.ts';
 import { withHealth } from '../../src/health/verdict.ts';
@@ -205,6 +206,33 @@ it('calls a switchover maintenance, although the writes stop', () => {
     level: 'unknown',
     headline: 'The leader is changing.',
   });
+});
+
+it('does not call a serving primary down when only its REST port is blocked', () => {
+  const standby = { replication: { upstream: 'n1' } };
+  const status = { source: 'n2', ttlMs: 30_000, commitCopies: 2 };
+  const daemon = new Daemon();
+  expect(daemon.sees(15, { primary: SILENT, standby, status })).toEqual([]);
+  expect(daemon.sees(60, { primary: { ...SILENT, runs: true }, standby, status })).toEqual([
+    'failover.api-unreachable',
+  ]);
+  expect(daemon.health.verdict).toMatchObject({ level: 'warning', writes: 'work', copies: 2 });
+  expect(new Daemon().sees(20, { primary: SILENT, standby, status })).toEqual([
+    'failover.member-down',
+  ]);
+});
+
+it('names a temporary directory that cannot be written', async () => {
+  expect(await temporaryFault()).toBeNull();
+  vi.stubEnv('TMPDIR', import.meta.filename);
+  const fault = (await temporaryFault()) ?? undefined;
+  vi.unstubAllEnvs();
+  expect(examineWithHistory(factsWith({ n2: { temporaryFault: fault } })).findings).toMatchObject([
+    {
+      id: 'disk.temporary',
+      problem: `n2 cannot write temporary files to ${import.meta.filename} (ENOTDIR: not a directory).`,
+    },
+  ]);
 });
 
 it('is never healthy beside an error', () => {

@@ -121,6 +121,19 @@ test.each(['dead', 'frozen'] as const)(
   },
 );
 
+test.each([
+  ['is renewed', true, 'failover.api-unreachable'],
+  ['runs out', false, 'failover.member-down'],
+])('a member that refuses requests while its lease %s', async (_name, isRenewed, id) => {
+  const { ttlMs } = replica().settings;
+  peers = { n3: 'dead' };
+  leaseRemaining.mockImplementation(async () => ({
+    leftMs: isRenewed ? ttlMs - 1000 : ttlMs - (clock.now() - NOW),
+  }));
+  await pass(5000);
+  expect((await monitor.clusterStatus()).faults).toMatchObject([{ id, member: 'n3' }]);
+});
+
 test('a leader and an etcd that have just frozen delay only the first collection', async () => {
   peers = { n1: 'frozen' };
   leaseRemaining.mockReturnValue(new Promise(() => undefined));

@@ -5,7 +5,15 @@ import { sudo } from '../../base/system-commands.ts';
 import { durationText } from '../../base/time-left.ts';
 import type { MemberStatus } from '../../protocol/cluster-status.ts';
 import { type Disk, holderText, type SpaceHolder, sizeText } from '../../protocol/resources.ts';
-import { type Facts, need, type Results, type Step, statusOf, step } from '../facts.ts';
+import {
+  diagnosticsOf,
+  type Facts,
+  need,
+  type Results,
+  type Step,
+  statusOf,
+  step,
+} from '../facts.ts';
 import type { FindingKinds } from '../finding-kind.ts';
 import { shell } from '../remedies.ts';
 import { freeingSteps } from './disk-remedies.ts';
@@ -16,6 +24,7 @@ export const DISK_FINDINGS: FindingKinds = {
   'disk.full': { stopsWrites: 'fail' },
   'disk.inodes': {},
   'disk.space': {},
+  'disk.temporary': {},
 };
 
 const USES = { data: 'data', wal: 'WAL', tablespace: 'tablespace', etcd: 'etcd' } as const;
@@ -42,6 +51,26 @@ export function* checkDisks(facts: Facts): Results {
       yield* checkInodes(name, disk);
       yield* checkEphemeral(name, disk);
     }
+  for (const { name } of facts.members) yield* checkTemporary(facts, name);
+}
+
+function* checkTemporary(facts: Facts, member: string): Results {
+  const fault = diagnosticsOf(facts, member)?.temporaryFault;
+  if (fault === undefined) return;
+  yield {
+    id: 'disk.temporary',
+    severity: 'error',
+    member,
+    subject: fault.path,
+    problem: `${member} cannot write temporary files to ${fault.path} (${fault.error}).`,
+    impact: `Commits and WAL archiving do not need that directory. Test restores, restores, upgrades and several checks fail on ${member}.`,
+    remedy: [
+      step(
+        `On ${member}, find the largest entries, and delete those that nothing needs`,
+        `${sudo(shell('du', '-xah', '--max-depth=1', fault.path))} | sort -h | tail`,
+      ),
+    ],
+  };
 }
 
 /** On a shared file system, the daemon has counted etcd's files as `other`. */

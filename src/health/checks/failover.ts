@@ -29,6 +29,7 @@ import { checkZones } from './zones.ts';
 
 export const FAILOVER_FINDINGS: FindingKinds = {
   'failover.degraded-primary': { passes: 'always', needs: 'primary', endangersFailover: false },
+  'failover.api-unreachable': { causedBy: 'machine-away' },
   'failover.check-refused': { causedBy: 'server-away' },
   'failover.cluster-unreadable': { cluster: true },
   'failover.commits-wait': { needs: 'primary', stopsWrites: 'wait' },
@@ -287,16 +288,15 @@ function leftDrained(facts: Facts, { name, drained }: MemberStatus): Finding {
   };
 }
 
-function* checkMember(
-  facts: Facts,
-  { name, server, stale, state, replication, tags, decisions }: MemberStatus,
-): Results {
+function* checkMember(facts: Facts, member: MemberStatus): Results {
+  const { name, server, stale, state, replication, tags, decisions } = member;
   for (const cause of problemsOf(facts, name, COMMITS_WAIT)) yield commitsWait(facts, name, cause);
   const leader = leaderOf(facts);
   yield* checkRefusals(facts, name);
   if (failedLoginOf(facts, name)?.damaged) return;
   if (replication?.replayPaused) yield replayPaused(facts, name);
-  if (server === null)
+  if (member.runs) yield apiUnreachable(facts, member);
+  else if (server === null)
     yield {
       id: 'failover.member-down',
       severity: name === leader ? 'error' : 'warning',
@@ -337,6 +337,23 @@ function* checkMember(
 /** A standby that lacks WAL for a consistent state keeps starting, and one with other damage keeps exiting. */
 const failsToStart = (state: string): boolean =>
   ['starting', 'start failed', 'restart failed', 'crashed'].includes(state);
+
+function apiUnreachable(facts: Facts, { name, stale, apiUrl }: MemberStatus): Finding {
+  const from = facts.status.known ? facts.status.value.source : 'another member';
+  const address = URL.parse(apiUrl ?? '')?.host ?? 'its REST API';
+  return {
+    id: 'failover.api-unreachable',
+    severity: 'warning',
+    member: name,
+    problem: `The daemon and PostgreSQL run on ${name}, but ${from} cannot reach that daemon: ${stale}`,
+    impact: `A load balancer that cannot check ${name} sends it no clients, and an election may have to do without its answer.`,
+    remedy: [
+      step(
+        `Let the other machines connect to ${address}. Check the firewall of ${name}, and restapi.listen.`,
+      ),
+    ],
+  };
+}
 
 function forSilentDaemon(facts: Facts, name: string): Step[] {
   const start = `Start the daemon on ${name} if it is not running`;

@@ -43,6 +43,7 @@ const FAULTS: Readonly<Record<FaultId, Description>> = {
     impact: NO_CANDIDATE,
     coveredBy: 'failover.logins-fail',
   },
+  'failover.api-unreachable': { severity: 'warning', impact: 'Load balancers cannot check it.' },
   'failover.no-member-key': {
     severity: 'warning',
     impact: NO_CANDIDATE,

@@ -62,7 +62,8 @@ export function* checkPaths(facts: Facts, machines: readonly MachineReport[]): R
 /** All paths to a machine that is off or a server that is stopped fail, which other checks report. */
 function isServerUp(facts: Facts, { to, fault }: Path, paths: readonly Path[]): boolean {
   if (fault !== 'silent' && fault !== 'refused') return true;
-  if (paths.some((one) => one.to === to && one.fault === null)) return true;
+  if (statusOf(facts, to)?.runs || paths.some((one) => one.to === to && one.fault === null))
+    return true;
   return /^(running|streaming|in archive recovery)$/.test(statusOf(facts, to)?.state ?? '');
 }
 
