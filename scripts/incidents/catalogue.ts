@@ -212,8 +212,11 @@ export const CATALOGUE: Readonly<Record<string, Incident>> = {
       endedBy: 'itself',
       leaves: 'files.secret-exposed',
     },
-    async plant({ standby: { layout } }) {
-      for (const folder of [layout.etc, layout.tls]) await chmod(folder, 0o755);
+    async plant({ standby: { layout } }, { site }) {
+      // A closed directory above the key would keep it safe.
+      const { root, etc, tls } = layout;
+      for (const folder of [site.lab.folder, root, join(etc, '..'), etc, tls])
+        await chmod(folder, 0o755);
       await chmod(layout.caKey, 0o644);
       return NOTHING;
     },

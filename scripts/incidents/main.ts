@@ -68,15 +68,13 @@ await runScript(async (lab) => {
     if (machine === undefined) throw new Error(`there is no machine ${name}`);
     return controlUnits(machine, words.split(' '));
   };
-  const requests = options.hold ? holdHandlers(scene, ended.resolve) : [];
+  const requests = holdHandlers(scene, ended.resolve);
   const control = await serve(lab, new Map([['systemctl', systemctl], ...requests]));
   await scene.quiet();
   console.log(`The cluster has no findings after ${Math.round(performance.now() / 1000)} s.`);
   for (const message of scene.receiver.messages) console.log(textOf(message));
-  if (options.hold) {
-    console.log(`Run ${control} with one of these requests:\n${REQUESTS}`);
-    await ended.promise;
-  }
-  code = options.hold ? 0 : await playAll(scene);
+  console.log(`Run ${control} with one of these requests:\n${REQUESTS}`);
+  const runs = options.hold ? [] : [playAll(scene)];
+  code = await Promise.race([...runs, ended.promise.then(() => (options.hold ? 0 : 1))]);
   return code;
 });
