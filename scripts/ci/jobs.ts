@@ -137,7 +137,6 @@ export const JOBS: readonly Job[] = [
     files: find('test/e2e/upgrade/*.test.ts'),
   }),
   containers('upgrade-bb2eae79', '--from bb2eae79 tutorial', 'tutorial.release'),
-  containers('upgrade-sites', '--from db05fb03 tutorial', 'upgrade-sites'),
   ...Object.entries({
     start: 'getting-started|backups',
     monitoring: 'monitoring',

@@ -19,7 +19,6 @@
 #   --buildkit   images made by BuildKit, and compose 2, both with Debian 13's programs; otherwise the legacy
 #                builder, and what compose there is
 #   --from COMMIT  the release that tutorial.release upgrades. The default is the previous one.
-#                upgrade-sites needs db05fb03.
 # Where no engine can run at all it says so and succeeds; with TENURE_TEST_REPORT=FILE the reason is in
 # FILE.unavailable. Installs what is missing from Debian
 # (docker.io, debootstrap, docker-compose). Images and packages stay in a cache: see cache.sh and images.sh.
