@@ -1,5 +1,6 @@
 /** What the clone of a whole standby site does to a member's files. Each operation can be repeated after a crash. */
 import { dirname, join } from 'node:path';
+import { messageOf } from '../base/errors.ts';
 import { entriesOf, exists, makePrivateFolder, readIfThere, syncFolder } from '../base/files.ts';
 import type { SiteCopy } from '../core/model/cluster.ts';
 import { readVersions, writeVersions } from '../postgres/exec/versions.ts';
@@ -17,12 +18,8 @@ import { deleteFile, deleteTree, renameIfThere } from '../replacement/logged-fil
 import { expectClone } from '../replacement/member-state.ts';
 import { discardAll, obstacleToKeeping } from '../upgrade/directories.ts';
 import { presentBinDir } from '../upgrade/programs.ts';
+import type { Discards, Former, PresentData } from './site-copy-discards.ts';
 import { keptFolderOf } from './site-copy-folder.ts';
-
-export interface Former {
-  readonly system: string;
-  readonly version: number;
-}
 
 const keptFolder = async ({ places }: Parts): Promise<string> =>
   keptFolderOf(await realDataDir(places));
@@ -30,8 +27,8 @@ const keptFolder = async ({ places }: Parts): Promise<string> =>
 export const keepsData = async (parts: Parts): Promise<boolean> =>
   await exists(controlPath(await keptFolder(parts)));
 
-/** Null: the data directory holds no complete cluster. Undefined: unknown. */
-export async function presentData(parts: Parts): Promise<Former | null | undefined> {
+/** Never rejects. */
+export async function presentData(parts: Parts): Promise<PresentData> {
   const { markers, places, options } = parts;
   try {
     const marker = await markers.read();
@@ -39,15 +36,16 @@ export async function presentData(parts: Parts): Promise<Former | null | undefin
       marker === null ||
       marker.recovering === true ||
       (marker.folder !== null && marker.replaces === null);
-    const version = isIntact ? await readIfThere(join(places.dataDir, 'PG_VERSION')) : null;
+    if (!isIntact) return { known: true, value: null };
+    const version = await readIfThere(join(places.dataDir, 'PG_VERSION'));
     if (version === null)
-      return !isIntact || (await entriesOf(places.dataDir)).every(isNonClusterEntry)
-        ? null
-        : undefined;
+      return (await entriesOf(places.dataDir)).every(isNonClusterEntry)
+        ? { known: true, value: null }
+        : { known: false, why: `${places.dataDir} has files, but no PG_VERSION` };
     const control = await readControl(parts, places.dataDir, ctlTimeout(options));
-    return { system: control.systemIdentifier, version: Number(version) };
-  } catch {
-    return undefined;
+    return { known: true, value: { system: control.systemIdentifier, version: Number(version) } };
+  } catch (error) {
+    return { known: false, why: messageOf(error) };
   }
 }
 
@@ -58,18 +56,13 @@ export async function whyNotKept({ places }: Parts, bytes: number): Promise<stri
   return await obstacleToKeeping(dataDir, bytes, places);
 }
 
-/**
- * Leaves an empty data directory that awaits its clone. Data that were kept earlier stay until a complete copy takes
- * their place, or the order says otherwise.
- * @param keep whether the present data are moved aside
- */
-export async function giveUpData(parts: Parts, order: SiteCopy, keep: boolean): Promise<void> {
+/** Leaves an empty data directory that awaits its clone. */
+export async function giveUpData(parts: Parts, discards: Discards): Promise<void> {
   const { places, markers, log } = parts;
   const [dataDir, kept] = [await realDataDir(places), await keptFolder(parts)];
   const layout = { ...(await markers.read())?.layout, ...(await readLayout(parts)) };
-  if (order.deleteFirst || (await presentData(parts)) || !(await keepsData(parts)))
-    await discardKept(parts);
-  if (keep) {
+  if (discards.kept === 'delete') await discardKept(parts);
+  if (discards.present === 'move aside') {
     log(
       'warning',
       `keeping the data in ${kept} until the clone that rejoin-site asked for streams`,

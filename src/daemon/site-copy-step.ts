@@ -6,6 +6,7 @@
 
 import { type ClusterView, isPaused, type Member, type SiteCopy } from '../core/model/cluster.ts';
 import { isPeer } from '../core/model/release.ts';
+import type { Known } from '../core/model/known.ts';
 import { asksForStandbyCluster } from '../core/model/settings.ts';
 
 export interface SiteCopyFacts {
@@ -15,8 +16,8 @@ export interface SiteCopyFacts {
   readonly isExpired: boolean;
   /** This member has given up its data for this order. */
   readonly hasSwitched: boolean;
-  /** The system identifier of the data directory. Null: it holds no complete cluster. Undefined: unknown. */
-  readonly system: string | null | undefined;
+  /** The system identifier of the data directory. A known null: it holds no complete cluster. */
+  readonly system: Known<string | null>;
   readonly isHalfRewound: boolean;
   /** The system identifier of the data that this member gave up. Null: it had none, or still has them in place. */
   readonly formerSystem: string | null;
@@ -42,6 +43,8 @@ export interface Replace {
 }
 
 const wait = (why: string): SiteCopyStep => ({ do: 'wait', why });
+const is = (system: Known<string | null>, wanted: string | null): boolean =>
+  system.known && system.value === wanted;
 const isCloning = ({ state }: Member): boolean => state === 'creating replica';
 const isEmpty = ({ role }: Member): boolean => role === 'uninitialized';
 const isActive = (one: Member): boolean =>
@@ -83,9 +86,9 @@ export function siteCopyStep(facts: SiteCopyFacts): SiteCopyStep {
   const isGivenUp = isOrdered
     ? keeps && isOver && view.leader === null && !hasElected(view)
     : initialize.systemIdentifier === formerSystem;
-  if (system === null && isGivenUp) return { do: 'undo' };
+  if (is(system, null) && isGivenUp) return { do: 'undo' };
   if (!facts.hasSwitched && isOrdered) return beforeSwitch(facts, isOver);
-  const hasServed = system === initialize.systemIdentifier && (!keeps || facts.streams);
+  const hasServed = is(system, initialize.systemIdentifier) && (!keeps || facts.streams);
   return { do: hasServed ? 'finish' : 'nothing' };
 }
 
@@ -95,15 +98,15 @@ export function siteCopyStep(facts: SiteCopyFacts): SiteCopyStep {
  */
 function beforeSwitch(facts: SiteCopyFacts, isOver: boolean): SiteCopyStep {
   const { name, view, order, system } = facts;
-  if (isOver && system === order.system) return { do: 'finish' };
-  if (isOver && (system === undefined || facts.isHalfRewound)) return { do: 'nothing' };
+  if (isOver && is(system, order.system)) return { do: 'finish' };
+  if (isOver && (!system.known || facts.isHalfRewound)) return { do: 'nothing' };
   if (view.config.kind !== 'valid') return wait('/config is missing or unreadable');
   if (isPaused(view)) return wait('the cluster is paused; run tenurectl resume');
   const others = view.members.filter((one) => one.name !== name);
   const { leader } = view;
   if (leader !== null && leader.createRevision > revisionOf(view) && leader.name !== name)
     return afterLeader(facts, others, isOver);
-  if (isOver) return system === null ? { do: 'nothing' } : withoutSuccessor(view, others);
+  if (isOver) return is(system, null) ? { do: 'nothing' } : withoutSuccessor(view, others);
   if (leader !== null) return wait(`${leader.name} still leads with the former data`);
   return asFirst(facts, others);
 }
@@ -147,7 +150,7 @@ function afterLeader(
 ): SiteCopyStep {
   const leader = others.find((one) => one.name === view.leader?.name);
   // It only has to change to the leader's version.
-  if (isOver && system === null && leader) return { do: 'replace', leader, hasOtherCopy: true };
+  if (isOver && is(system, null) && leader) return { do: 'replace', leader, hasOtherCopy: true };
   const serves = isPromoted(view)
     ? leader?.role === 'primary'
     : leader?.replicationState === 'streaming';

@@ -30,6 +30,7 @@ import {
   useVersion,
   whyNotKept,
 } from './site-copy-data.ts';
+import { type Discards, discardsOf, endsRollback, isWorthKeeping, type PresentData } from './site-copy-discards.ts';
 import {
   awaitsFirstCopy,
   hasFormerStatus,
@@ -68,6 +69,8 @@ export interface Context extends MemberContext {
 
 /** Has the id of the last order that this member has obeyed, or has seen expire. */
 const doneFile = ({ parts }: Context): string => join(parts.places.stateDir, 'site-copy');
+
+const isEmpty = (data: PresentData): boolean => data.known && data.value === null;
 
 export class SiteCopier {
   readonly #context: Context;
@@ -162,8 +165,8 @@ export class SiteCopier {
     if (entry?.order.id !== order.id)
       await this.#journal.write({ order, former: entry?.former ?? null });
     if (this.#known?.id !== order.id) {
-      const data = await presentData(parts);
-      const since = awaitsFirstCopy(this.#context.name, view, data === null) ? now : givenAfter;
+      const hasNoData = isEmpty(await presentData(parts));
+      const since = awaitsFirstCopy(this.#context.name, view, hasNoData) ? now : givenAfter;
       this.#known = { id: order.id, expiresAt: since === null ? now : since + ORDER_MS };
     }
     if (now < this.#known.expiresAt && isAnyCloning(view)) this.#known.expiresAt = now + ORDER_MS;
@@ -191,7 +194,7 @@ export class SiteCopier {
       order,
       isExpired: !this.#isInForce(order, view),
       hasSwitched: this.#doneId === order.id,
-      system: data === null ? null : data?.system,
+      system: data.known ? { known: true, value: data.value?.system ?? null } : data,
       isHalfRewound: postgres.interrupted === 'rewind',
       formerSystem: this.#journal.entry?.former?.system ?? null,
       keeps: await keepsData(parts),
@@ -206,27 +209,29 @@ export class SiteCopier {
   async #prepare(order: SiteCopy, view: ClusterView, step: Replace): Promise<string> {
     const { parts, keepDiscardedWal } = this.#context;
     const upstream = await this.#askSources(order, view, step);
-    await this.#mayKeep(order, step);
+    await this.#discards(order, step, await presentData(parts));
     await keepDiscardedWal(upstream);
     const named = order.binDir ? [order.binDir] : [];
     const candidates = [...named, ...usualBinDirs(parts, order.version)];
     return await findBinDir(parts, order.version, candidates);
   }
 
-  /** Whether the data are moved aside. @throws Error they can be neither kept nor deleted */
-  async #mayKeep(order: SiteCopy, { hasOtherCopy }: Replace): Promise<boolean> {
+  /** @throws Error the data can be neither kept nor deleted */
+  async #discards(order: SiteCopy, { hasOtherCopy }: Replace, present: PresentData): Promise<Discards> {
     const { parts } = this.#context;
+    const deleteFirst = order.deleteFirst === true;
+    const copies = { deleteFirst, present, keeps: await keepsData(parts), hasOtherCopy };
+    const obstacle = isWorthKeeping(copies) ? await whyNotKept(parts, await this.#size()) : null;
+    const discards = discardsOf(copies, obstacle);
+    if ('refusal' in discards) throw new Error(discards.refusal);
+    return discards;
+  }
+
+  async #size(): Promise<number> {
     const known = this.#known;
-    const data = await presentData(parts);
-    if (order.deleteFirst || data === null || (data === undefined && (await keepsData(parts))))
-      return false;
-    const bytes = known?.bytes ?? (await sizeOf(await realDataDir(parts.places)));
+    const bytes = known?.bytes ?? (await sizeOf(await realDataDir(this.#context.parts.places)));
     if (known !== null) known.bytes = bytes;
-    const obstacle = await whyNotKept(parts, bytes);
-    if (obstacle === null || hasOtherCopy) return obstacle === null;
-    throw new Error(
-      `no other running member has a copy, and this one cannot be kept, because ${obstacle}. To leave the site without a copy until the clone has finished, run tenurectl rejoin-site --delete-first`,
-    );
+    return bytes;
   }
 
   /**
@@ -251,7 +256,7 @@ export class SiteCopier {
     if (leader !== null && local === null)
       throw new Error(`${leader.name} has not published a usable conn_url`);
     if (local !== null) await answers(local, isPromoted(view));
-    if (local !== null && (isPromoted(view) || (await presentData(parts)) === null)) return local;
+    if (local !== null && (isPromoted(view) || isEmpty(await presentData(parts)))) return local;
     const servers = remoteServersOf(settings()) ?? [];
     return await Promise.any(servers.map((server) => answers(server, true))).catch(
       ({ errors }: AggregateError) => {
@@ -292,11 +297,12 @@ export class SiteCopier {
 
   async #replace(order: SiteCopy, view: ClusterView, step: Replace, binDir: string): Promise<void> {
     const { parts, nodeState } = this.#context;
-    const keep = await this.#mayKeep(order, step);
+    const present = await presentData(parts);
+    const discards = await this.#discards(order, step, present);
     await this.#askSources(order, view, step);
-    const former = (await presentData(parts)) ?? this.#journal.entry?.former ?? null;
+    const former = (present.known ? present.value : null) ?? this.#journal.entry?.former ?? null;
     await this.#journal.write({ order, former });
-    await giveUpData(parts, order, keep);
+    await giveUpData(parts, discards);
     await useVersion(parts, order, binDir, former);
     await forgetFormerData(nodeState);
     await this.#markDone(order);
@@ -313,19 +319,20 @@ export class SiteCopier {
   async #adopt({ initialize }: ClusterView, why: string): Promise<false> {
     const { parts, store } = this.#context;
     const data = await presentData(parts);
-    if (!data || initialize.kind !== 'initialized') return false;
-    if (await store.replaceInitialize(initialize.modRevision, data.system))
-      parts.log('warning', `going on with the data of system identifier ${data.system}: ${why}`);
+    if (!data.known || data.value === null || initialize.kind !== 'initialized') return false;
+    const { system } = data.value;
+    if (await store.replaceInitialize(initialize.modRevision, system))
+      parts.log('warning', `going on with the data of system identifier ${system}: ${why}`);
     return false;
   }
 
   async #finish(order: SiteCopy): Promise<void> {
     const { parts } = this.#context;
     const { former = null } = this.#journal.entry ?? {};
+    const ends = endsRollback(former, await presentData(parts));
+    if (!ends.known) throw new Error(`the new copy cannot be read: ${ends.why}`);
     await discardKept(parts);
-    // An upgrade of the former system can no longer be rolled back.
-    if (former !== null && former.system !== (await presentData(parts))?.system)
-      await discardAll(await realDataDir(parts.places), null, parts.log);
+    if (ends.value) await discardAll(await realDataDir(parts.places), null, parts.log);
     await this.#markDone(order);
     await this.#journal.write(null);
   }

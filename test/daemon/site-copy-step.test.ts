@@ -9,7 +9,7 @@ import {
 } from '../../src/daemon/site-copy-step.ts';
 import * as given from '../core/observations.ts';
 
-type Change = Partial<Omit<SiteCopyFacts, 'view'>> & Partial<ClusterView>;
+type Change = Partial<Omit<SiteCopyFacts, 'view' | 'system'>> & Partial<ClusterView> & { system?: string | null; isUnreadable?: true };
 
 const [SAME, OLDER] = [given.SYSTEM, '7'];
 const stopped = (name: string, change: Partial<Member> = {}): Member =>
@@ -42,6 +42,7 @@ const movedAside: Change = { hasSwitched: true, system: null, formerSystem: SAME
 
 function factsOf(...changes: Change[]): SiteCopyFacts {
   const change: Change = Object.assign({}, ...changes);
+  const { system = SAME, isUnreadable } = change;
   const view = given.leaderless({
     initialize: { kind: 'initialized', systemIdentifier: SAME, modRevision: 50 },
     members: ['n1', 'n2', 'n3'].map((name) => stopped(name)),
@@ -53,13 +54,13 @@ function factsOf(...changes: Change[]): SiteCopyFacts {
     order: { id: 'a', system: SAME, version: 17, members: ['n1', 'n2', 'n3'] },
     isExpired: false,
     hasSwitched: false,
-    system: SAME,
     isHalfRewound: false,
     formerSystem: null,
     keeps: false,
     streams: false,
     justLeft: [],
     ...change,
+    system: isUnreadable ? { known: false, why: 'I/O error' } : { known: true, value: system },
     view,
   };
 }
@@ -146,7 +147,7 @@ it.each<[string, string, Change[]]>([
   [
     'nothing',
     'an expired order and unknown data',
-    [ledBy(renewed), expired, { system: undefined }],
+    [ledBy(renewed), expired, { isUnreadable: true }],
   ],
   [
     'nothing',
@@ -160,7 +161,7 @@ it.each<[string, string, Change[]]>([
   ['undo', 'no copy at a promotion', [movedAside, promoted]],
   ['undo', 'no copy at the expiry', [movedAside, expired]],
   ['nothing', 'a complete copy at a promotion', [movedAside, promoted, { system: SAME }]],
-  ['nothing', 'unknown data at a promotion', [movedAside, promoted, { system: undefined }]],
+  ['nothing', 'unknown data at a promotion', [movedAside, promoted, { isUnreadable: true }]],
   ['nothing', 'no copy, at a site that has led with new data', [movedAside, promoted, elected]],
   [
     'undo',

@@ -1,5 +1,5 @@
 /** The clock and the evidence of a site's clone, with real files. The servers and etcd are given. */
-import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
@@ -10,9 +10,11 @@ import { findKeptData } from '../../src/daemon/site-copy-folder.ts';
 import type { ExclusiveWork } from '../../src/ha/loop.ts';
 import { Tools } from '../../src/postgres/exec/tools.ts';
 import { Markers } from '../../src/postgres/provision/markers.ts';
+import { crc32c } from '../../src/postgres/wal/controlbytes.ts';
 import * as given from '../core/observations.ts';
 
 const TOOLS = ['postgres', 'pg_controldata', 'pg_waldump', 'pg_basebackup', 'pg_rewind'];
+const ignore = (): void => undefined;
 
 async function member() {
   const root = mkdtempSync(join(tmpdir(), 'tenure-'));
@@ -30,6 +32,7 @@ async function member() {
   const state = {
     now: 0,
     primary: { systemIdentifier: '7', inRecovery: false },
+    onAsk: ignore,
     view: given.leaderless({
       initialize: { kind: 'initialized', systemIdentifier: '7', modRevision: 50 },
       config: { kind: 'valid', values: { standby_cluster: { host: 'shop' } }, modRevision: 3 },
@@ -50,7 +53,9 @@ async function member() {
       log: () => undefined,
       markers: new Markers(stateDir),
       tools: new Tools(binDir),
-      upstreams: { ask: async () => state.primary },
+      upstreams: { ask: async () => {
+ state.onAsk();
+ return state.primary; } },
     },
     settings: () =>
       given.settings({ standbyCluster: true, remoteServers: [{ host: 'shop', port: 5432 }] }),
@@ -76,7 +81,6 @@ async function member() {
 }
 
 type State = Awaited<ReturnType<typeof member>>['state'];
-const ignore = (): void => undefined;
 
 it.each<[string, (state: State) => unknown]>([
   ['the primary has been demoted', (state) => Object.assign(state.primary, { inRecovery: true })],
@@ -94,6 +98,22 @@ it.each<[string, (state: State) => unknown]>([
   const replace = await work();
   change(state);
   expect([await replace(ignore), isInPlace()]).toEqual([false, true]);
+});
+
+it('keeps one of its two copies if the data directory can be read only at the second attempt', async () => {
+  const { state, work, dataDir } = await member();
+  const [kept, version] = [`${dataDir}.rejoin-site`, join(dataDir, 'PG_VERSION')];
+  // A pg_control of PostgreSQL 17 that can be read: the system identifier, the format's version and the checksum.
+  const control = Buffer.alloc(292);
+  control.writeBigUInt64LE(7n);
+  control.writeUInt32LE(1700, 8);
+  control.writeUInt32LE(crc32c(control.subarray(0, 288)), 288);
+  writeFileSync(join(dataDir, 'global', 'pg_control'), control);
+  cpSync(dataDir, kept, { recursive: true });
+  const replace = await work();
+  renameSync(version, `${version}.away`);
+  state.onAsk = () => renameSync(`${version}.away`, version);
+  expect([await replace(ignore), existsSync(join(kept, 'PG_VERSION'))]).toEqual([true, true]);
 });
 
 it('puts the data back when the order expires an hour after the last clone', async () => {

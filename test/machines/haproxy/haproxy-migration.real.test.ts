@@ -27,7 +27,6 @@ import { PORTS } from '../site.ts';
 
 vi.setConfig({ testTimeout: 90_000 });
 
-const CONFLICT = 'lua-load /etc/own.lua';
 const SOON = { timeout: 20_000 };
 /** An unpacked program runs through a loader, and cannot execute itself again. */
 const canReload = (program: string): boolean => program === HAPROXY_PROGRAMS[0];
@@ -116,9 +115,10 @@ describe.each(HAPROXY_PROGRAMS)('%s', (program) => {
         await duty.follow({} as Snapshot);
         await duty.follow({} as Snapshot);
       };
-      const conflicting = earlier
-        .replace(/^ *lua-load .*\n/m, '')
-        .replace(/^global$/m, `$&\n    ${CONFLICT}`);
+      const [place, conflict] = earlier.includes('lua-load')
+        ? [/lua-load .*/, 'lua-load /etc/own.lua']
+        : [/(?<=^listen replicas\n)/m, 'tcp-request content accept if LOCALHOST'];
+      const conflicting = earlier.replace(place, `${conflict}\n`);
       await followTwice(conflicting);
       expect(read()).toBe(conflicting);
       expect(await hasEarlierRules(machine)).toBe(false);
@@ -130,7 +130,7 @@ describe.each(HAPROXY_PROGRAMS)('%s', (program) => {
       expect(read('.before-update')).toBe(earlier);
       expect(await hasEarlierRules(machine)).toBe(true);
       expect(lines).toEqual([
-        expect.stringContaining(`has the line "${CONFLICT}"`),
+        expect.stringContaining(`has the line "${conflict}"`),
         expect.stringContaining('updated the rules'),
       ]);
 
