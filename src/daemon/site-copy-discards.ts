@@ -37,7 +37,10 @@ export function isWorthKeeping({ deleteFirst, present, keeps }: Copies): boolean
  * succeeds condemned the kept data, the member would be left with neither.
  * @param obstacle why the present data cannot stay beside the clone, or null
  */
-export function discardsOf(copies: Copies, obstacle: string | null): Discards | { refusal: string } {
+export function discardsOf(
+  copies: Copies,
+  obstacle: string | null,
+): Discards | { refusal: string } {
   const { deleteFirst, present, keeps, hasOtherCopy } = copies;
   const isDisplaced = deleteFirst || (present.known && present.value !== null);
   const kept = keeps && !isDisplaced ? 'leave' : 'delete';

@@ -5,8 +5,8 @@
  */
 
 import { type ClusterView, isPaused, type Member, type SiteCopy } from '../core/model/cluster.ts';
-import { isPeer } from '../core/model/release.ts';
 import type { Known } from '../core/model/known.ts';
+import { isPeer } from '../core/model/release.ts';
 import { asksForStandbyCluster } from '../core/model/settings.ts';
 
 export interface SiteCopyFacts {

@@ -30,7 +30,13 @@ import {
   useVersion,
   whyNotKept,
 } from './site-copy-data.ts';
-import { type Discards, discardsOf, endsRollback, isWorthKeeping, type PresentData } from './site-copy-discards.ts';
+import {
+  type Discards,
+  discardsOf,
+  endsRollback,
+  isWorthKeeping,
+  type PresentData,
+} from './site-copy-discards.ts';
 import {
   awaitsFirstCopy,
   hasFormerStatus,
@@ -217,7 +223,11 @@ export class SiteCopier {
   }
 
   /** @throws Error the data can be neither kept nor deleted */
-  async #discards(order: SiteCopy, { hasOtherCopy }: Replace, present: PresentData): Promise<Discards> {
+  async #discards(
+    order: SiteCopy,
+    { hasOtherCopy }: Replace,
+    present: PresentData,
+  ): Promise<Discards> {
     const { parts } = this.#context;
     const deleteFirst = order.deleteFirst === true;
     const copies = { deleteFirst, present, keeps: await keepsData(parts), hasOtherCopy };

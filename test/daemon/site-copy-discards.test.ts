@@ -18,12 +18,22 @@ it.each<[string, Partial<Copies>, string | null, string]>([
   ['the last copy, without room', {}, NO_ROOM, 'refuse'],
   ['the last copy beside kept data, without room', { keeps: true }, NO_ROOM, 'refuse'],
   ['one of two copies, without room', { hasOtherCopy: true }, NO_ROOM, 'delete, delete'],
-  ['an unfinished clone beside kept data', { present: NOTHING, keeps: true }, null, 'delete, leave'],
+  [
+    'an unfinished clone beside kept data',
+    { present: NOTHING, keeps: true },
+    null,
+    'delete, leave',
+  ],
   ['an empty member', { present: NOTHING }, null, 'delete, delete'],
   ['unreadable data beside kept data', { present: UNREADABLE, keeps: true }, null, 'delete, leave'],
   ['unreadable data alone', { present: UNREADABLE }, null, 'move aside, delete'],
   ['unreadable data alone, without room', { present: UNREADABLE }, NO_ROOM, 'refuse'],
-  ['--delete-first', { deleteFirst: true, present: UNREADABLE, keeps: true }, null, 'delete, delete'],
+  [
+    '--delete-first',
+    { deleteFirst: true, present: UNREADABLE, keeps: true },
+    null,
+    'delete, delete',
+  ],
 ])('decides about the present and the kept data of %s', (_case, change, obstacle, expected) => {
   const usual = { deleteFirst: false, present: CLUSTER, keeps: false, hasOtherCopy: false };
   const found = discardsOf({ ...usual, ...change }, obstacle);

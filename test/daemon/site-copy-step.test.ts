@@ -9,7 +9,8 @@ import {
 } from '../../src/daemon/site-copy-step.ts';
 import * as given from '../core/observations.ts';
 
-type Change = Partial<Omit<SiteCopyFacts, 'view' | 'system'>> & Partial<ClusterView> & { system?: string | null; isUnreadable?: true };
+type Change = Partial<Omit<SiteCopyFacts, 'view' | 'system'>> &
+  Partial<ClusterView> & { system?: string | null; isUnreadable?: true };
 
 const [SAME, OLDER] = [given.SYSTEM, '7'];
 const stopped = (name: string, change: Partial<Member> = {}): Member =>

@@ -1,5 +1,13 @@
 /** The clock and the evidence of a site's clone, with real files. The servers and etcd are given. */
-import { cpSync, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
@@ -53,9 +61,12 @@ async function member() {
       log: () => undefined,
       markers: new Markers(stateDir),
       tools: new Tools(binDir),
-      upstreams: { ask: async () => {
- state.onAsk();
- return state.primary; } },
+      upstreams: {
+        ask: async () => {
+          state.onAsk();
+          return state.primary;
+        },
+      },
     },
     settings: () =>
       given.settings({ standbyCluster: true, remoteServers: [{ host: 'shop', port: 5432 }] }),

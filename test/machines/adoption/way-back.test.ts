@@ -3,13 +3,14 @@ import type { Tree } from '../../../src/config/merge.ts';
 import { needsIdleArchive } from '../../../src/ctl/machines/adopt/way-back.ts';
 
 it('discards WAL after a rollback only if Tenure alone has turned the archive on', () => {
-  const member = { name: 'db1', problems: [], archives: true, hasFormerArchive: false };
+  const known = (value: boolean) => ({ known: true, value }) as const;
+  const member = { name: 'db1', problems: [], archives: known(true), hasFormerArchive: false };
   const stored = (parameters: Tree): Tree => ({ postgresql: { parameters } });
-  expect(needsIdleArchive({}, [{ ...member, archives: false }, member])).toBe(true);
+  expect(needsIdleArchive({}, [{ ...member, archives: known(false) }, member])).toBe(true);
   expect(needsIdleArchive(stored({ archive_mode: 'off', archive_command: '' }), [member])).toBe(
     true,
   );
-  expect(needsIdleArchive({}, [{ ...member, archives: false }])).toBe(false);
+  expect(needsIdleArchive({}, [{ ...member, archives: known(false) }])).toBe(false);
   expect(needsIdleArchive({}, [member, { ...member, hasFormerArchive: true }])).toBe(false);
   for (const former of [
     stored({ archive_command: 'cp %p /a' }),

@@ -14,9 +14,9 @@ import { keysOf } from '../../../store/codec/keys.ts';
 import { EtcdAdmin } from '../../../store/etcd/admin.ts';
 import { replicationOf } from '../../unused-features.ts';
 import type { Action } from './next-step.ts';
-import { slotProblems } from './rollback-slots.ts';
+import { type Slot, slotProblems } from './rollback-slots.ts';
 import { adoptedConfig } from './settings.ts';
-import { askWayBack, IDLE_ARCHIVE, needsIdleArchive } from './way-back.ts';
+import { IDLE_ARCHIVE, needsIdleArchive, type Report } from './way-back.ts';
 
 const SWITCHOVER_MS = 300_000;
 const BECOMES_SYNCHRONOUS = { limitMs: 30_000, everyMs: 250 };
@@ -27,6 +27,8 @@ export interface Context {
   readonly cluster: Cluster;
   readonly former: FormerDaemon;
   readonly session: Session;
+  readonly readSlots: (snapshot: Snapshot, leader: string) => Promise<Slot[]>;
+  readonly askWayBack: (snapshot: Snapshot) => Promise<Report[]>;
 }
 
 type Values = Record<string, string>;
@@ -152,9 +154,20 @@ async function formerKeys({ cluster: { machine }, former }: Context): Promise<Va
   );
 }
 
+export async function findSlotProblems(
+  { cluster, former, readSlots }: Context,
+  snapshot: Snapshot,
+  primary: string,
+  stored: Tree,
+): Promise<string[]> {
+  const product = cluster.machine.cluster.former?.product;
+  const slots = await readSlots(snapshot, primary);
+  return slotProblems(slots, { product, config: former.config, stored }, snapshot);
+}
+
 /** The plan has checked the slots too, but a consumer may have stopped since. */
 async function requireSlotsKept(
-  { cluster, former }: Context,
+  context: Context,
   snapshot: Snapshot,
   primary: string,
   stored: Tree,
@@ -162,7 +175,7 @@ async function requireSlotsKept(
   const problems = await pollUntil(
     clock,
     CONSUMERS_RETURN,
-    () => slotProblems(cluster.machine, former, snapshot, primary, stored),
+    () => findSlotProblems(context, snapshot, primary, stored),
     (found) => found.length === 0,
   );
   if (problems.length > 0)
@@ -181,7 +194,7 @@ async function recordReturn(context: Context, primary: string): Promise<void> {
   const { phase, config: first = {} } = snapshot.registry.adoption ?? {};
   if (phase === 'adopted')
     await requireSlotsKept(context, snapshot, primary, isShared ? first : stored);
-  const reports = phase === 'adopted' ? await askWayBack(cluster.machine, snapshot) : [];
+  const reports = phase === 'adopted' ? await context.askWayBack(snapshot) : [];
   const discards = needsIdleArchive(isShared ? first : stored, reports);
   if (discards && !isShared) await former.setParameter('archive_command', IDLE_ARCHIVE);
   const parameters = { postgresql: { parameters: { archive_command: IDLE_ARCHIVE } } };

@@ -1,6 +1,6 @@
 /** `tenurectl adopt`: continues, finishes or rolls back the adoption of a running cluster. */
 import { type FormerRecord, readFormerRecord } from '../../../machines/adoption/files.ts';
-import { type Cluster, withCluster } from '../../../machines/cluster.ts';
+import { withCluster } from '../../../machines/cluster.ts';
 import { findMachine } from '../../../machines/settings.ts';
 import type { ProcedureOptions } from '../../../procedures/procedure.ts';
 import { refuseProblems, waitFor } from '../../../procedures/step-list.ts';
@@ -48,18 +48,15 @@ export async function continueAdoption(host: Host, options: ProcedureOptions): P
   });
 }
 
-async function finish(host: Host, { dryRun, force }: ProcedureOptions): Promise<void> {
+async function finish(host: Host, options: ProcedureOptions): Promise<void> {
   const { terminal, layout } = host;
   const record = await openRecord(host);
   await withCluster(layout, async (cluster) => {
-    const { sharedKeys } = await requireFinishable(terminal, cluster);
-    const question = `Give up the way back to ${nameOf(record)}?`;
-    if (dryRun) return terminal.say('Dry run, nothing was changed. The adoption can be finished.');
-    if (!force) {
-      if (!(await terminal.confirm(question))) throw new Error('Aborted. Nothing was changed.');
-      // A machine may have failed while the question was open.
-      await requireFinishable(terminal, cluster);
-    }
+    const { sharedKeys } = await confirmFinish(terminal, nameOf(record), options, () =>
+      observe({ cluster }),
+    );
+    if (options.dryRun)
+      return terminal.say('Dry run, nothing was changed. The adoption can be finished.');
     await advance(cluster, ['adopted'], { phase: 'finished', config: undefined });
     terminal.say(`The adoption is finished, and ${record.unit} no longer starts on any member.
 You can remove it${sharedKeys ? '' : ", and this cluster's keys in its store"}. Keep the packages of etcd and HAProxy, whose programs Tenure runs.
@@ -67,8 +64,21 @@ The former REST address stays open until you remove tenure.read_only_api from ea
   });
 }
 
-async function requireFinishable(terminal: Terminal, cluster: Cluster): Promise<Facts> {
-  const facts = await observe({ cluster });
+/** Looks again after the question, because a machine may have failed while it was open. */
+export async function confirmFinish(
+  terminal: Terminal,
+  former: string,
+  { dryRun, force }: Partial<ProcedureOptions>,
+  look: () => Promise<Facts>,
+): Promise<Facts> {
+  const facts = requireFinishable(terminal, await look());
+  if (dryRun || force) return facts;
+  if (!(await terminal.confirm(`Give up the way back to ${former}?`)))
+    throw new Error('Aborted. Nothing was changed.');
+  return requireFinishable(terminal, await look());
+}
+
+function requireFinishable(terminal: Terminal, facts: Facts): Facts {
   const { adoption, machines } = facts;
   if (adoption.phase === 'finished') throw new Error('the adoption is finished');
   if (adoption.phase !== 'adopted')

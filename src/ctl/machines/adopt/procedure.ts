@@ -22,7 +22,9 @@ import {
 import { clusterObstacles } from './obstacles.ts';
 import { COMMANDS, nameOf } from './plan-text.ts';
 import { type Observed, planRollback } from './rollback-plan.ts';
+import { readSlots } from './rollback-slots.ts';
 import { survey } from './survey.ts';
+import { askWayBack } from './way-back.ts';
 
 /** Each observation costs every machine several logins, while its daemon may be starting. */
 const OBSERVE_MS = 500;
@@ -36,7 +38,13 @@ export async function runAdoption(
   const former = new FormerDaemon(record);
   await withCluster(layout, (cluster) =>
     withSession(cluster.machine, terminal, (session) => {
-      const context = { cluster, former, session };
+      const context: Context = {
+        cluster,
+        former,
+        session,
+        readSlots: (snapshot, leader) => readSlots(cluster.machine, snapshot, leader),
+        askWayBack: (snapshot) => askWayBack(cluster.machine, snapshot),
+      };
       return runProcedure<Observed, State, Action>(
         session,
         {

@@ -7,12 +7,11 @@ import { asksForStandbyCluster } from '../../../core/model/settings.ts';
 import type { Snapshot } from '../../../machines/cluster.ts';
 import type { Plan } from '../../../procedures/procedure.ts';
 import { replicationOf } from '../../unused-features.ts';
-import { type Context, configOf } from './actions.ts';
+import { type Context, configOf, findSlotProblems } from './actions.ts';
 import { type Facts, leadingMachine, type State } from './next-step.ts';
 import { nameOf } from './plan-text.ts';
-import { slotProblems } from './rollback-slots.ts';
 import { adoptedConfig } from './settings.ts';
-import { askWayBack, IDLE_ARCHIVE, needsIdleArchive, unknownArchives } from './way-back.ts';
+import { IDLE_ARCHIVE, needsIdleArchive, unknownArchives } from './way-back.ts';
 
 export type Observed = Facts & { readonly snapshot: Snapshot };
 
@@ -34,7 +33,7 @@ export async function planRollback(context: Context, facts: Observed): Promise<P
     return refusal(
       `this is now a standby cluster, which ${nameOf(facts)} would promote; run tenurectl promote-cluster first`,
     );
-  const reports = await askWayBack(machine, snapshot);
+  const reports = await context.askWayBack(snapshot);
   const leader = leadingMachine(facts, 'new');
   // Patroni trusts the leader that its /sync names, and does not always correct that key.
   const switchesOver =
@@ -72,7 +71,7 @@ export async function planRollback(context: Context, facts: Observed): Promise<P
       ...ofMachines,
       ...(leader === undefined
         ? ['the cluster has no leader']
-        : await slotProblems(machine, former, snapshot, leader, stored)),
+        : await findSlotProblems(context, snapshot, leader, stored)),
     ],
   };
 }

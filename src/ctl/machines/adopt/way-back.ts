@@ -1,5 +1,6 @@
 /** What the machines say about a rollback, and what it does about an archive that Tenure has turned on. */
 import type { Tree } from '../../../config/merge.ts';
+import type { Known } from '../../../core/model/known.ts';
 import { setsUpArchive, WAY_BACK, type WayBack } from '../../../machines/adoption/way-back.ts';
 import type { Snapshot } from '../../../machines/cluster.ts';
 import { askMachine } from '../../../machines/protocol.ts';
@@ -7,17 +8,25 @@ import type { Machine } from '../../../machines/settings.ts';
 
 export const IDLE_ARCHIVE = '/bin/true';
 
-type Report = WayBack & { readonly name: string };
+export interface Report extends Omit<WayBack, 'archives'> {
+  readonly name: string;
+  /** While this is unknown, a false `hasFormerArchive` proves nothing either. */
+  readonly archives: Known<boolean>;
+}
 
 /** A machine that does not answer has no problems: the way back must not depend on it. */
-const NO_ANSWER: WayBack = { problems: [], archives: null, hasFormerArchive: false };
-
 export async function askWayBack(machine: Machine, { registry }: Snapshot): Promise<Report[]> {
   const asked = registry.machines
     .filter(({ witness }) => !witness)
     .map(async ({ name, address }) => {
       const answer = await askMachine(machine, address, WAY_BACK, {});
-      return { name, ...(answer.known ? answer.value : NO_ANSWER) };
+      if (!answer.known) return { name, problems: [], archives: answer, hasFormerArchive: false };
+      const { archives: value } = answer.value;
+      const archives: Known<boolean> =
+        value === null
+          ? { known: false, why: 'PostgreSQL does not answer' }
+          : { known: true, value };
+      return { ...answer.value, name, archives };
     });
   return await Promise.all(asked);
 }
@@ -25,7 +34,7 @@ export async function askWayBack(machine: Machine, { registry }: Snapshot): Prom
 /** As far as the answers show, only Tenure has turned the archive on. */
 function seemsTenuresArchive(stored: Tree, reports: readonly Report[]): boolean {
   return (
-    reports.some(({ archives }) => archives === true) &&
+    reports.some(({ archives }) => archives.known && archives.value) &&
     !reports.some(({ hasFormerArchive }) => hasFormerArchive) &&
     !setsUpArchive(stored)
   );
@@ -34,7 +43,7 @@ function seemsTenuresArchive(stored: Tree, reports: readonly Report[]): boolean 
 /** The machines whose missing answer alone keeps `needsIdleArchive` from being true. */
 export function unknownArchives(stored: Tree, reports: readonly Report[]): string[] {
   if (!seemsTenuresArchive(stored, reports)) return [];
-  return reports.filter(({ archives }) => archives === null).map(({ name }) => name);
+  return reports.filter(({ archives }) => !archives.known).map(({ name }) => name);
 }
 
 /**
