@@ -1,6 +1,6 @@
 /** What a fault acts on, and the steps that several faults share. */
 import type { Cluster, Node } from '../../test/support/lab/index.ts';
-import { Machines } from '../../test/support/lab/machines.ts';
+import { NamespaceMachines } from '../../test/support/lab/machines.ts';
 import type { Network } from '../../test/support/lab/network.ts';
 import type { Thaw } from './history.ts';
 import type { Cuttable } from './links.ts';
@@ -35,7 +35,8 @@ export function networkOf({ network }: Site): Network {
   return network;
 }
 
-export const machinesOf = (site: Site): Machines => new Machines(site.cluster, networkOf(site));
+export const machinesOf = (site: Site): NamespaceMachines =>
+  new NamespaceMachines(site.cluster, networkOf(site));
 
 export function standStill({ site, node }: Target): () => void {
   const thaw = node.freeze();

@@ -7,7 +7,7 @@ import { Reserve } from '../../src/postgres/reserve/reserve.ts';
 import type { ClusterStatus } from '../../src/protocol/cluster-status.ts';
 import type { DiskReserve } from '../../src/protocol/disk-reserve.ts';
 import type { Snapshot } from '../../src/status/status.ts';
-import { Lab, until } from '../postgres/lab.ts';
+import { PostgresLab, until } from '../postgres/lab.ts';
 
 const MB = 1024 ** 2;
 const DEVICE = 7;
@@ -25,7 +25,7 @@ it.each([
   ['stays while there is a session to end', FULL, [SORT], []],
   ["stays if only the standbys' disks are full", NEARLY, [], []],
 ])('that WAL %s', async (_, disk, sessions, freed) => {
-  const lab = new Lab();
+  const lab = new PostgresLab();
   const { postgres, dataDir } = await lab.node('db1');
   for (const folder of [`${dataDir}/pg_wal`, postgres.parts.places.stateDir])
     mkdirSync(folder, { recursive: true });

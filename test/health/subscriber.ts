@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { showDaemonLogs } from '../../scripts/chaos/logs.ts';
 import { waitForVoters } from '../../scripts/lib/takeover.ts';
 import { type Node, PostgresServer, waitFor } from '../support/lab/index.ts';
-import { Machines } from '../support/lab/machines.ts';
+import { NamespaceMachines } from '../support/lab/machines.ts';
 import { runScript } from '../support/lab/script.ts';
 import { doctorOn } from './doctor-on.ts';
 
@@ -27,7 +27,7 @@ await runScript(async (lab) => {
   // The rows must reach the old primary between the cut and its suspension, so these times are the subject.
   const tenure = { takeover_after: '6s', standby_timeout: '12s' };
   const options = { haproxy: false, dcs: { tenure } };
-  const { cluster, network } = await Machines.create(lab, options);
+  const { cluster, network } = await NamespaceMachines.create(lab, options);
   const publisher = await PostgresServer.create(lab, {
     name: 'publisher',
     parameters: { wal_level: 'logical', listen_addresses: `127.0.0.1,${network.clientsAddress}` },

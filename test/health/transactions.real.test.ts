@@ -11,10 +11,10 @@ import { factsWith, known } from '../ctl/doctor/facts.ts';
 import {
   cachedInitdb,
   clock,
-  Lab,
   type Node,
   never,
   noProgress,
+  PostgresLab,
   settings,
 } from '../postgres/lab.ts';
 import { binDir, waitFor } from '../support/lab/index.ts';
@@ -26,7 +26,7 @@ vi.setConfig({ testTimeout: 60_000, hookTimeout: 60_000 });
 
 const QUEUE = 'transactions.lock-queue';
 const UNWRITABLE = 'transactions.unwritable';
-const lab = new Lab();
+const lab = new PostgresLab();
 const clients: Client[] = [];
 let node: Node;
 

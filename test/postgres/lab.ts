@@ -62,7 +62,7 @@ export interface Node {
   readonly hints: string[];
 }
 
-export class Lab {
+export class PostgresLab {
   readonly folder = realpathSync(mkdtempSync(join(tmpdir(), 'tenure-pg.')));
   readonly #open: LocalPostgres[] = [];
   readonly #clients: Client[] = [];
@@ -189,7 +189,7 @@ export function settings(more: Partial<ServerSettings> = {}): ServerSettings {
 }
 
 /** An initdb that keeps its results for the whole test run. */
-export function cachedInitdb(lab: Lab, binDir?: string): string {
+export function cachedInitdb(lab: PostgresLab, binDir?: string): string {
   const words = [
     join(import.meta.dirname, 'cached-initdb.pl'),
     process.env.TENURE_LAB_CACHE ?? lab.folder,
@@ -202,7 +202,7 @@ export function cachedInitdb(lab: Lab, binDir?: string): string {
 
 /** A bootstrapped primary. */
 export async function primary(
-  lab: Lab,
+  lab: PostgresLab,
   name: string,
   more: Partial<LocalPostgresOptions> = {},
 ): Promise<Node> {
@@ -215,7 +215,7 @@ export async function primary(
 
 /** A standby that streams from `from`. */
 export async function standby(
-  lab: Lab,
+  lab: PostgresLab,
   name: string,
   from: Node,
   more: Partial<LocalPostgresOptions> = {},

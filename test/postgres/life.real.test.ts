@@ -6,9 +6,9 @@ import { NotBegun } from '../../src/postgres/postgres.ts';
 import {
   caughtUp,
   granted,
-  Lab,
   never,
   noProgress,
+  PostgresLab,
   primary,
   settings,
   standby,
@@ -16,7 +16,7 @@ import {
   until,
 } from './lab.ts';
 
-const lab = new Lab();
+const lab = new PostgresLab();
 afterAll(async () => await lab.close());
 
 test('bootstrap, clone, stream, promote, rewind, follow', async () => {

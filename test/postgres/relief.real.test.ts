@@ -2,11 +2,11 @@
 import { statSync } from 'node:fs';
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { Relief } from '../../src/postgres/reserve/relief.ts';
-import { Lab, type Node, primary } from './lab.ts';
+import { type Node, PostgresLab, primary } from './lab.ts';
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
 const SOON = { timeout: 60_000, interval: 200 };
-const lab = new Lab();
+const lab = new PostgresLab();
 let node: Node;
 
 beforeAll(async () => {

@@ -9,11 +9,11 @@ import { Reserve } from '../../src/postgres/reserve/reserve.ts';
 import { canMount, smallDisks } from '../machines/small-disks.ts';
 import { Lab as Processes } from '../support/lab/index.ts';
 import { needs } from '../support/needs.ts';
-import { Lab, never, noProgress, primary, settings, until } from './lab.ts';
+import { never, noProgress, PostgresLab, primary, settings, until } from './lab.ts';
 
 const MB = 1024 ** 2;
 const processes = Processes.open();
-const lab = new Lab();
+const lab = new PostgresLab();
 afterAll(() => Promise.all([lab.close(), processes.close()]));
 
 it(

@@ -1,6 +1,6 @@
 /** Sound members raise no alarm while their files change. `TENURE_SCAN_ROUNDS` makes the run longer. */
 import { expect, it, onTestFinished } from 'vitest';
-import { Lab, type Node, never, primary, standby } from '../postgres/lab.ts';
+import { type Node, never, PostgresLab, primary, standby } from '../postgres/lab.ts';
 import { withScanners } from './members.ts';
 
 const ROUNDS = Number(process.env.TENURE_SCAN_ROUNDS ?? 2);
@@ -47,7 +47,12 @@ const WORK: readonly (readonly string[])[] = [
   ],
 ];
 
-async function work(lab: Lab, node: Node, statements: readonly string[], signal: AbortSignal) {
+async function work(
+  lab: PostgresLab,
+  node: Node,
+  statements: readonly string[],
+  signal: AbortSignal,
+) {
   const client = await lab.sql(node);
   while (!signal.aborted)
     for (const sql of statements)
@@ -58,7 +63,7 @@ async function work(lab: Lab, node: Node, statements: readonly string[], signal:
 }
 
 it('finds nothing under DDL, VACUUM and checkpoints', { timeout: ROUNDS * 300_000 }, async () => {
-  const lab = new Lab();
+  const lab = new PostgresLab();
   onTestFinished(() => lab.close());
   const first = await primary(lab, 'n1');
   const members = withScanners(first, await standby(lab, 'n2', first));

@@ -3,11 +3,11 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { checksumOf } from '../../src/scan/reader/checksum.ts';
-import { caughtUp, Lab, type Node, never, primary, standby } from '../postgres/lab.ts';
+import { caughtUp, type Node, never, PostgresLab, primary, standby } from '../postgres/lab.ts';
 import { type Member, withScanners } from './members.ts';
 
 const PAGE = 8192;
-const lab = new Lab();
+const lab = new PostgresLab();
 let nodes: [Node, Node, Node];
 const opened: Member[] = [];
 const originals = new Map<string, Buffer | null>();

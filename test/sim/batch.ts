@@ -4,7 +4,7 @@ import type { FaultKind } from './fault-kinds.ts';
 import { generate, type Modes, SAMPLE_MODES, type Schedule } from './schedule.ts';
 import { type Outcome, Simulation } from './simulation.ts';
 import { slotSchedule } from './slots/schedules.ts';
-import { TwoSites } from './standby-cluster/two-sites.ts';
+import { SimSites } from './standby-cluster/sim-sites.ts';
 import { survivorSchedule } from './survivor-schedules.ts';
 import { swarm } from './swarm.ts';
 import { takeoverSchedule } from './takeover-schedules.ts';
@@ -28,14 +28,14 @@ export interface Batch {
   readonly mostViolations: number;
 }
 
-let running: Simulation | TwoSites | null = null;
+let running: Simulation | SimSites | null = null;
 let listening = false;
 
 /** One schedule. Errors that reach nobody count as violations of the run that is on. */
 export async function simulate(schedule: Schedule, recording = false): Promise<Outcome> {
   if (!listening) process.on('unhandledRejection', (reason) => running?.unhandled(reason));
   listening = true;
-  running = new (schedule.modes.standbyCluster ? TwoSites : Simulation)(schedule, recording);
+  running = new (schedule.modes.standbyCluster ? SimSites : Simulation)(schedule, recording);
   const { stackTraceLimit } = Error;
   // Errors that are part of the game come by the thousand, and a violation is run again for its story.
   if (!recording) Error.stackTraceLimit = 0;

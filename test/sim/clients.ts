@@ -3,7 +3,7 @@
  * second and sends them to the first that says yes; the rude one writes to whatever accepts.
  */
 import { check } from '../../src/api/health.ts';
-import type { Node } from './node.ts';
+import type { SimNode } from './node.ts';
 import type { Random } from './random.ts';
 import type { Scheduler } from './scheduler.ts';
 
@@ -12,14 +12,14 @@ const NOTHING = new URLSearchParams();
 
 export class Clients {
   readonly #scheduler: Scheduler;
-  readonly #nodes: readonly Node[];
+  readonly #nodes: readonly SimNode[];
   readonly #chance: Random;
   /** Where the proxy sends its clients. */
-  #primary: Node | null = null;
+  #primary: SimNode | null = null;
   #stopped = false;
   #writes = 0;
 
-  constructor(scheduler: Scheduler, nodes: readonly Node[], chance: Random) {
+  constructor(scheduler: Scheduler, nodes: readonly SimNode[], chance: Random) {
     this.#scheduler = scheduler;
     this.#nodes = nodes;
     this.#chance = chance;
@@ -57,7 +57,7 @@ export class Clients {
     this.#scheduler.after(this.#chance.between(150, 700), () => this.#rude());
   }
 
-  #write(node: Node | null): void {
+  #write(node: SimNode | null): void {
     if (node === null) return;
     // Most rows are of one size, so that two histories can meet at one position by chance.
     const size = this.#chance.chance(0.9) ? 128 : this.#chance.whole(1, 40) * 128;
@@ -67,7 +67,7 @@ export class Clients {
 }
 
 /** What the node's health check says; a daemon that is stopped or gone says nothing. */
-export function isPrimary({ up, daemon, patroni }: Node): boolean {
+export function isPrimary({ up, daemon, patroni }: SimNode): boolean {
   if (up && patroni?.process.runs === true) return patroni.leads;
   // A daemon that never saw a primary does not say that it has one: most need not be asked.
   if (!up || daemon === null || !daemon.process.runs || !daemon.postgres.sawPrimary) return false;

@@ -61,7 +61,7 @@ interface Daemon extends Api {
   readonly postgres: SimPostgres;
 }
 
-export class Node implements Machine {
+export class SimNode implements Machine {
   readonly name: string;
   readonly disk = new Disk();
   readonly server: Server;
@@ -310,7 +310,7 @@ export class Node implements Machine {
     const world = this.#world;
     return new SimPeers(world, this.name, { process, clock }, (other) => {
       const machine = world.machine(other);
-      return machine instanceof Node ? machine.api : null;
+      return machine instanceof SimNode ? machine.api : null;
     });
   }
 

@@ -1,7 +1,7 @@
 /** A simulated world in which nothing happens by itself but time: for tests of one part of it. */
 import { configOf } from './config.ts';
 import { EmptyWorld } from './making.ts';
-import { Node } from './node.ts';
+import { SimNode } from './node.ts';
 import { DaemonProcess, type MachineTime, SimClock } from './process.ts';
 import type { Witness } from './world.ts';
 
@@ -41,7 +41,7 @@ export interface Life {
 }
 
 export class Playground {
-  readonly #nodes: Node[] = [];
+  readonly #nodes: SimNode[] = [];
   readonly world = new EmptyWorld({
     seed: 'playground',
     machines: this.#nodes,
@@ -58,14 +58,14 @@ export class Playground {
   }
 
   /** A machine without a daemon. */
-  node(name: string): Node {
+  node(name: string): SimNode {
     const config = configOf(name, {
       timing: TIMING,
       maximumLag: 1_048_576,
       usePgRewind: true,
       modes: { failsafe: false, synchronous: 'off', strict: false, standbys: 1 },
     });
-    const node = new Node(this.world, name, { config, clockRate: 1, narrow: false });
+    const node = new SimNode(this.world, name, { config, clockRate: 1, narrow: false });
     this.#nodes.push(node);
     return node;
   }

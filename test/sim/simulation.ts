@@ -16,7 +16,7 @@ import { Hangs } from './faults/hangs.ts';
 import { Backups } from './faults/restores.ts';
 import { ask, type FaultTarget } from './faults/target.ts';
 import { EmptyWorld } from './making.ts';
-import { Node } from './node.ts';
+import { SimNode } from './node.ts';
 import { type Fault, nodeNames, type Schedule } from './schedule.ts';
 import { Consumers } from './slots/consumers.ts';
 import { StoreTruth } from './store-truth.ts';
@@ -64,7 +64,7 @@ const HANGS: ReadonlySet<string> = new Set<FaultKind>(['server hangs', 'disk han
 export class Simulation {
   readonly #schedule: Schedule;
   readonly #world: World;
-  readonly #nodes: Node[] = [];
+  readonly #nodes: SimNode[] = [];
   readonly #truth: StoreTruth;
   readonly #checks: Checks;
   readonly #clients: Clients;
@@ -81,14 +81,14 @@ export class Simulation {
   readonly #traps = new Set<{
     readonly event: TrapEvent;
     readonly afterMs: number;
-    readonly call: (node: Node) => void;
+    readonly call: (node: SimNode) => void;
     /** What it has set off and not done yet. */
     cancel: () => void;
   }>();
   #wellLooks = 0;
   /** An operator has helped. */
   #operated = false;
-  readonly #copied = new Set<Node>();
+  readonly #copied = new Set<SimNode>();
   #healedAt: number | null = null;
   #deadline: number;
 
@@ -118,7 +118,7 @@ export class Simulation {
       );
     for (const name of nodeNames(schedule.nodes)) {
       nodes.push(
-        new Node(world, name, {
+        new SimNode(world, name, {
           config: configOf(name, schedule),
           clockRate: 1 + random(`clock ${name}`).between(-0.0005, 0.0005),
           narrow: schedule.narrow.includes(name),
@@ -284,7 +284,7 @@ export class Simulation {
     this.#world.scheduler.after(LOOK_MS, () => this.#watchHealth());
   }
 
-  #leader(): Node | null {
+  #leader(): SimNode | null {
     return this.#nodes.find(({ name }) => name === this.#truth.leader) ?? null;
   }
 
@@ -388,7 +388,7 @@ export class Simulation {
   }
 }
 
-function furthest(nodes: readonly Node[]): string {
+function furthest(nodes: readonly SimNode[]): string {
   const [first] = [...nodes].sort(
     ({ disk: { wal: one } }, { disk: { wal: other } }) =>
       other.timeline - one.timeline || other.end - one.end,

@@ -3,7 +3,7 @@
  * busy machine that can happen before the fault, and a power loss would then look cheaper than it is.
  */
 import { pause, waitFor } from '../../../test/support/lab/index.ts';
-import type { Machines } from '../../../test/support/lab/machines.ts';
+import type { NamespaceMachines } from '../../../test/support/lab/machines.ts';
 import { metricsAt } from '../etcd-metrics.ts';
 import { STEP_MS, wake } from './site.ts';
 
@@ -12,7 +12,7 @@ const RETRANSMIT_MS = 500;
 const WATCHES = /^etcd_debugging_mvcc_watch_stream_total (\d+)/m;
 
 /** Returns once every running daemon has its watch on e1, with the number of times that they were moved back. */
-export async function useFirstEtcdMember({ cluster, network }: Machines): Promise<number> {
+export async function useFirstEtcdMember({ cluster, network }: NamespaceMachines): Promise<number> {
   const daemons = cluster.nodes.filter((node) => node.isRunning());
   const allOnFirst = async (): Promise<boolean> =>
     Number(WATCHES.exec(await metricsAt(cluster.etcd.member(0).url))?.[1]) >= daemons.length;

@@ -3,7 +3,7 @@
  * be on another machine. Patroni gets HAProxy's httpchk.cfg, and other daemons haproxy.cfg.
  */
 import { Cluster, type Lab, type Node, pause, waitFor } from '../../../test/support/lab/index.ts';
-import { Machines, type MachinesOptions } from '../../../test/support/lab/machines.ts';
+import { type MachinesOptions, NamespaceMachines } from '../../../test/support/lab/machines.ts';
 import { createReportTable } from '../../../test/support/lab/readers.ts';
 import { sampleSettings } from '../../../test/support/lab/sample.ts';
 import { waitForVoters } from '../../lib/takeover.ts';
@@ -73,7 +73,7 @@ export interface MachineOptions
 
 /** The primary is always n1, which shares its machine with the first etcd member in `etcd3.hosts`. */
 export interface MachineSite extends Site {
-  readonly machines: Machines;
+  readonly machines: NamespaceMachines;
   readonly standbys: readonly Node[];
 }
 
@@ -84,7 +84,7 @@ export async function startOnMachines(
 ): Promise<MachineSite> {
   const { lab, subject } = turn;
   const quorum = hasQuorumMode(subject);
-  const machines = await Machines.create(lab, {
+  const machines = await NamespaceMachines.create(lab, {
     ...options,
     daemon: subject.command,
     dcs: { ...dcs, ...(!quorum && { synchronous_mode: true }) },

@@ -1,7 +1,7 @@
 /** Whole simulated clusters with zone tags. */
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { Checks } from '../../sim/checks/checks.ts';
-import { Node } from '../../sim/node.ts';
+import { SimNode } from '../../sim/node.ts';
 import { generate } from '../../sim/schedule.ts';
 import { Simulation } from '../../sim/simulation.ts';
 import { withZones } from '../../sim/tags.ts';
@@ -13,7 +13,7 @@ afterEach(() => vi.restoreAllMocks());
 /** Counts commits by whether another zone has them when they are acknowledged, once a standby is required there. */
 function countCommits(): { remote: number; local: number } {
   const counts = { remote: 0, local: 0 };
-  const nodes = vi.spyOn(Node.prototype, 'startDaemon').mock.contexts as Node[];
+  const nodes = vi.spyOn(SimNode.prototype, 'startDaemon').mock.contexts as SimNode[];
   const { acknowledged } = Checks.prototype;
   vi.spyOn(Checks.prototype, 'acknowledged').mockImplementation(function (
     this: Checks,

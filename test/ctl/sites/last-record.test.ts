@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { memberConcerns, observeSites } from '../../../src/ctl/sites/observe.ts';
 import { diagnostics } from '../doctor/facts.ts';
-import { standby, twoSites } from './two-sites.ts';
+import { standby, twoSites } from './fake-sites.ts';
 
 const ARCHIVE = 'in archive recovery';
 

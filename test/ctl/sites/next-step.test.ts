@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { nextStep } from '../../../src/ctl/sites/next-step.ts';
 import { observeSites } from '../../../src/ctl/sites/observe.ts';
-import { END, type FakeSite, primary, type Stage, standby, twoSites } from './two-sites.ts';
+import { END, type FakeSite, primary, type Stage, standby, twoSites } from './fake-sites.ts';
 
 type Change = (a: FakeSite, b: FakeSite) => unknown;
 type Row = readonly [name: string, change: Change, step: RegExp];

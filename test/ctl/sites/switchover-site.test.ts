@@ -4,7 +4,7 @@ import { demoteCluster, promoteCluster } from '../../../src/ctl/sites/cluster-ro
 import { type SiteOptions, SiteSwitchover } from '../../../src/ctl/sites/switchover-site.ts';
 import { ManualClock } from '../../store/manual-clock.ts';
 import { diagnostics, known, setting } from '../doctor/facts.ts';
-import { END, type FakeSite, standby, twoSites } from './two-sites.ts';
+import { END, type FakeSite, standby, twoSites } from './fake-sites.ts';
 
 function move(a: FakeSite, b: FakeSite, options: Partial<SiteOptions> = {}): Promise<void> {
   const all = { force: true, maxLag: 1, timeout: 0, ...options };

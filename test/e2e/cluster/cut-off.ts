@@ -5,7 +5,7 @@ import { waitForVoters } from '../../../scripts/lib/takeover.ts';
 import { readProcess } from '../../../src/base/proc.ts';
 import { sendCancelRequest } from '../../support/lab/cancel.ts';
 import { type Node, waitFor } from '../../support/lab/index.ts';
-import { Machines } from '../../support/lab/machines.ts';
+import { NamespaceMachines } from '../../support/lab/machines.ts';
 import { runScript } from '../../support/lab/script.ts';
 
 const DEADLINE_MS = 60_000;
@@ -23,7 +23,7 @@ function suspension(node: Node): Promise<boolean> {
 }
 
 await runScript(async (lab) => {
-  const machines = await Machines.create(lab, { dcs: { ttl: 600 } });
+  const machines = await NamespaceMachines.create(lab, { dcs: { ttl: 600 } });
   const { cluster, network } = machines;
   await cluster.startDaemons();
 

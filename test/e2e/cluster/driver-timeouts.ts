@@ -5,7 +5,7 @@ import { waitForVoters } from '../../../scripts/lib/takeover.ts';
 import { sendCancelRequest } from '../../support/lab/cancel.ts';
 import { Authority } from '../../support/lab/certificates.ts';
 import { connect, PgBouncer, waitFor } from '../../support/lab/index.ts';
-import { Machines } from '../../support/lab/machines.ts';
+import { NamespaceMachines } from '../../support/lab/machines.ts';
 import { runScript } from '../../support/lab/script.ts';
 
 const DEADLINE_MS = 60_000;
@@ -39,7 +39,7 @@ async function write(driver: Driver): Promise<void> {
 await runScript(async (lab) => {
   const { certfile, keyfile } = new Authority(lab.path('tls')).issue('server');
   const parameters = { ssl: 'on', ssl_cert_file: certfile, ssl_key_file: keyfile };
-  const { cluster, network } = await Machines.create(lab, {
+  const { cluster, network } = await NamespaceMachines.create(lab, {
     config: { postgresql: { parameters } },
   });
   await cluster.startDaemons();

@@ -1,6 +1,6 @@
 /** Run by held-logins.real.test.ts inside namespaces: logs in through HAProxy while the primary moves. */
 import { connect, waitFor } from '../../support/lab/index.ts';
-import { Machines } from '../../support/lab/machines.ts';
+import { NamespaceMachines } from '../../support/lab/machines.ts';
 import { runScript } from '../../support/lab/script.ts';
 
 const DEADLINE_MS = 60_000;
@@ -8,7 +8,7 @@ const DEADLINE_MS = 60_000;
 const MOST_PENDING = 40;
 
 await runScript(async (lab) => {
-  const machines = await Machines.create(lab);
+  const machines = await NamespaceMachines.create(lab);
   const { cluster } = machines;
   await cluster.startDaemons();
 

@@ -7,7 +7,7 @@ import { showDaemonLogs } from '../../../scripts/chaos/logs.ts';
 import { waitForVoters } from '../../../scripts/lib/takeover.ts';
 import type { ClusterStatus } from '../../../src/protocol/cluster-status.ts';
 import { type Lab, type Node, waitFor } from '../../support/lab/index.ts';
-import { Machines, type MachinesOptions } from '../../support/lab/machines.ts';
+import { type MachinesOptions, NamespaceMachines } from '../../support/lab/machines.ts';
 import { run } from '../../support/lab/run.ts';
 import { runScript } from '../../support/lab/script.ts';
 import { SteadyWriter } from '../../support/lab/steady-table.ts';
@@ -20,17 +20,17 @@ const WATCH_MS = 13_000;
 type Fault = (primary: Node) => Promise<() => Promise<unknown>>;
 
 class Scene {
-  readonly machines: Machines;
+  readonly machines: NamespaceMachines;
   readonly #writer: SteadyWriter;
   readonly seconds: Record<string, string> = {};
 
-  private constructor(machines: Machines, writer: SteadyWriter) {
+  private constructor(machines: NamespaceMachines, writer: SteadyWriter) {
     this.machines = machines;
     this.#writer = writer;
   }
 
   static async start(lab: Lab, options: MachinesOptions): Promise<Scene> {
-    const machines = await Machines.create(lab, options);
+    const machines = await NamespaceMachines.create(lab, options);
     await machines.cluster.startDaemons();
     await machines.cluster.healthy();
     const port = machines.cluster.haproxy.ports.primary;

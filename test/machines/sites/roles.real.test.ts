@@ -10,8 +10,8 @@ import { run } from '../../support/lab/run.ts';
 import { needs } from '../../support/needs.ts';
 import { found, PORTS, succeeded, type TestMachine } from '../site.ts';
 import { NO_SCHEDULE } from '../storage.ts';
+import { isWritable, twoSites, valuesOn } from './distant-sites.ts';
 import { fromGuide, remediesAt, siteFindings } from './guide.ts';
-import { isWritable, twoSites, valuesOn } from './two-sites.ts';
 
 vi.setConfig({ testTimeout: 400_000, hookTimeout: 400_000 });
 const POLL = { timeout: 90_000, interval: 500 };

@@ -11,8 +11,8 @@ import { identify, signalAll } from '../../support/lab/processes.ts';
 import { run } from '../../support/lab/run.ts';
 import { needs } from '../../support/needs.ts';
 import { found, PORTS, succeeded, type TestMachine, tokenIn } from '../site.ts';
+import { isWritable, twoSites, valuesOn, writerOn } from './distant-sites.ts';
 import { fromGuide, remediesAt, siteFindings } from './guide.ts';
-import { isWritable, twoSites, valuesOn, writerOn } from './two-sites.ts';
 
 vi.setConfig({ testTimeout: 400_000, hookTimeout: 400_000 });
 const POLL = { timeout: 120_000, interval: 500 };

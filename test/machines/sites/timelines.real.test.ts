@@ -6,8 +6,8 @@ import { canCreateNamespaces } from '../../support/lab/namespaces.ts';
 import { needs } from '../../support/needs.ts';
 import { found, succeeded, type TestMachine } from '../site.ts';
 import { NO_SCHEDULE } from '../storage.ts';
+import { isWritable, twoSites, valuesOn } from './distant-sites.ts';
 import { siteFindings } from './guide.ts';
-import { isWritable, twoSites, valuesOn } from './two-sites.ts';
 
 vi.setConfig({ testTimeout: 400_000, hookTimeout: 400_000 });
 const POLL = { timeout: 90_000, interval: 500 };

@@ -7,7 +7,7 @@ import { daemonRecord } from '../../../src/machines/system/processes.ts';
 import { servedCertificate } from '../../../src/machines/tls/served-certificate.ts';
 import { Authority, PostgresServer, withLab } from '../../support/lab/index.ts';
 import { found, INIT, PORTS, siteIn, succeeded, type TestMachine, tokenIn } from '../site.ts';
-import { valuesOn } from '../sites/two-sites.ts';
+import { valuesOn } from '../sites/distant-sites.ts';
 
 const SOON = { timeout: 30_000 };
 

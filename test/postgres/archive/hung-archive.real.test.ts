@@ -4,10 +4,19 @@ import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { readProcess } from '../../../src/base/proc.ts';
-import { freePort, Lab, type Node, never, noProgress, primary, settings, until } from '../lab.ts';
+import {
+  freePort,
+  type Node,
+  never,
+  noProgress,
+  PostgresLab,
+  primary,
+  settings,
+  until,
+} from '../lab.ts';
 
 const STALL_MS = 2000;
-const lab = new Lab();
+const lab = new PostgresLab();
 const [script, archive, starts] = [
   join(lab.folder, 'push'),
   join(lab.folder, 'archive'),

@@ -2,9 +2,18 @@
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { caughtUp, granted, Lab, never, noProgress, primary, settings, streaming } from '../lab.ts';
+import {
+  caughtUp,
+  granted,
+  never,
+  noProgress,
+  PostgresLab,
+  primary,
+  settings,
+  streaming,
+} from '../lab.ts';
 
-const lab = new Lab();
+const lab = new PostgresLab();
 afterAll(async () => await lab.close());
 
 test('a restore_command that never ends costs one promotion, not the cluster', async () => {

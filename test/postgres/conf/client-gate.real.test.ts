@@ -3,9 +3,18 @@ import { existsSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSy
 import { dirname, join } from 'node:path';
 import { Client } from 'pg';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { Lab, type Node, never, noProgress, primary, settings, standby, until } from '../lab.ts';
+import {
+  type Node,
+  never,
+  noProgress,
+  PostgresLab,
+  primary,
+  settings,
+  standby,
+  until,
+} from '../lab.ts';
 
-const lab = new Lab();
+const lab = new PostgresLab();
 let node: Node;
 
 beforeAll(async () => {

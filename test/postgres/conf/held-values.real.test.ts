@@ -1,8 +1,8 @@
 /** A server starts although its settings were lowered below what its data directory holds. */
 import { afterAll, expect, test } from 'vitest';
-import { Lab, never, noProgress, primary, settings } from '../lab.ts';
+import { never, noProgress, PostgresLab, primary, settings } from '../lab.ts';
 
-const lab = new Lab();
+const lab = new PostgresLab();
 afterAll(async () => await lab.close());
 
 test('keeps each setting as high as the data need, and only while they do', async () => {

@@ -6,10 +6,10 @@ import { binDir } from '../../support/lab/binaries.ts';
 import { guarantee } from '../../support/lab/failures.ts';
 import {
   granted,
-  Lab,
   type Node,
   never,
   noProgress,
+  PostgresLab,
   primary,
   settings,
   standby,
@@ -19,7 +19,7 @@ import {
 
 vi.setConfig({ testTimeout: 90_000 });
 
-const lab = new Lab();
+const lab = new PostgresLab();
 let leader: Node;
 beforeAll(async () => {
   leader = await primary(lab, 'leader', { binDir: binDir() });

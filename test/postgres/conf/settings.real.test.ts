@@ -7,17 +7,17 @@ import type { ServerSettings } from '../../../src/postgres/postgres.ts';
 import { binDir, guarantee } from '../../support/lab/index.ts';
 import {
   granted,
-  Lab,
   type Node,
   never,
   noProgress,
+  PostgresLab,
   primary,
   settings,
   standby,
   until,
 } from '../lab.ts';
 
-const lab = new Lab();
+const lab = new PostgresLab();
 afterAll(async () => await lab.close());
 
 class LaterClock extends RealClock {

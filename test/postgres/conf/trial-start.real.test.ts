@@ -3,9 +3,9 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type TrialSettings, trialStart } from '../../../src/postgres/conf/trial-start.ts';
-import { Lab, type Node, primary } from '../lab.ts';
+import { type Node, PostgresLab, primary } from '../lab.ts';
 
-const lab = new Lab();
+const lab = new PostgresLab();
 let node: Node;
 beforeAll(async () => {
   node = await primary(lab, 'a');

@@ -10,10 +10,10 @@ import {
   caughtUp,
   clock,
   granted,
-  Lab,
   type Node,
   never,
   noProgress,
+  PostgresLab,
   primary,
   settings,
   standby,
@@ -24,9 +24,9 @@ import {
 const MB = 1024 ** 2;
 const DAY_MS = 86_400_000;
 
-let lab: Lab;
+let lab: PostgresLab;
 beforeEach(() => {
-  lab = new Lab();
+  lab = new PostgresLab();
 });
 afterEach(async () => {
   vi.restoreAllMocks();

@@ -7,11 +7,11 @@ import { parseLsn } from '../../../src/core/model/lsn.ts';
 import { DiscardedWal } from '../../../src/postgres/discarded/keeper.ts';
 import { folderOf, writeRecord } from '../../../src/postgres/discarded/record.ts';
 import { segmentName } from '../../../src/postgres/wal/wal-math.ts';
-import { cachedInitdb, Lab, type Node, never, noProgress, settings } from '../lab.ts';
+import { cachedInitdb, type Node, never, noProgress, PostgresLab, settings } from '../lab.ts';
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
 const SEGMENT = 16 * 1024 ** 2;
-const lab = new Lab();
+const lab = new PostgresLab();
 let node: Node;
 
 async function run(...statements: string[]): Promise<void> {

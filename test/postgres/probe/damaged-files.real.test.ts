@@ -11,12 +11,12 @@ import {
 } from '../../../src/postgres/wal/controlbytes.ts';
 import { WAL_PAGE } from '../../../src/postgres/wal/wal-math.ts';
 import { damageControlFile, zeroWalFrom } from '../../support/lab/damage.ts';
-import { Lab, type Node, never, noProgress, settings, until } from '../lab.ts';
+import { type Node, never, noProgress, PostgresLab, settings, until } from '../lab.ts';
 
 /** The checkpoint record is to begin this close to the end of a WAL page, so that it continues on the next one. */
 const LAST_BYTES = 96;
 
-const lab = new Lab();
+const lab = new PostgresLab();
 let node: Node;
 let checkpointLsn = 0;
 

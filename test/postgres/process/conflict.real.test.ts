@@ -1,11 +1,11 @@
 /** Standby queries that could block replay for ever must not prevent a promotion. */
 import { afterAll, expect, test } from 'vitest';
 import { pause } from '../../support/lab/wait.ts';
-import { caughtUp, granted, Lab, primary, settings, standby, until } from '../lab.ts';
+import { caughtUp, granted, PostgresLab, primary, settings, standby, until } from '../lab.ts';
 
 /** A client's delay after its session has ended. */
 const RECONNECT_MS = 250;
-const lab = new Lab();
+const lab = new PostgresLab();
 afterAll(async () => await lab.close());
 
 test('a promotion ends the queries that its replay waits for', async () => {

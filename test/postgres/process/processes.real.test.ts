@@ -11,10 +11,10 @@ import { redirectStderr } from '../../support/stderr.ts';
 import {
   freePort,
   granted,
-  Lab,
   type Node,
   never,
   noProgress,
+  PostgresLab,
   primary,
   settings,
   standby,
@@ -22,7 +22,7 @@ import {
   until,
 } from '../lab.ts';
 
-const lab = new Lab();
+const lab = new PostgresLab();
 let node: Node;
 beforeAll(async () => {
   node = await primary(lab, 'p');

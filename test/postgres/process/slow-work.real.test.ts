@@ -5,9 +5,18 @@ import { symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { binDir } from '../../support/lab/binaries.ts';
-import { granted, Lab, never, noProgress, primary, settings, standby, until } from '../lab.ts';
+import {
+  granted,
+  never,
+  noProgress,
+  PostgresLab,
+  primary,
+  settings,
+  standby,
+  until,
+} from '../lab.ts';
 
-const lab = new Lab();
+const lab = new PostgresLab();
 afterAll(async () => await lab.close());
 
 test('a promotion waits for a restore_command that delivers slowly', async () => {

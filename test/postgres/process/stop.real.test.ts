@@ -11,17 +11,17 @@ import { readControlHeader } from '../../../src/postgres/wal/controlfile.ts';
 import { lastRecord } from '../../../src/postgres/wal/wal-end.ts';
 import {
   clock,
-  Lab,
   type Node,
   never,
   noProgress,
+  PostgresLab,
   primary,
   settings,
   standby,
   until,
 } from '../lab.ts';
 
-const lab = new Lab();
+const lab = new PostgresLab();
 afterAll(async () => await lab.close());
 
 const PAGE = 8192;

@@ -13,9 +13,18 @@ import { join } from 'node:path';
 import { Client } from 'pg';
 import { afterAll, expect, test } from 'vitest';
 import { readSetting } from '../../../src/postgres/conf/conftext.ts';
-import { Lab, type Node, never, noProgress, primary, settings, standby, until } from '../lab.ts';
+import {
+  type Node,
+  never,
+  noProgress,
+  PostgresLab,
+  primary,
+  settings,
+  standby,
+  until,
+} from '../lab.ts';
 
-const lab = new Lab();
+const lab = new PostgresLab();
 afterAll(async () => await lab.close());
 
 const look = async (of: Node) => await of.postgres.observe({ searchWalEnd: false });

@@ -19,7 +19,7 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import type { CustomMethod } from '../../../src/postgres/options.ts';
 import { Upstreams } from '../../../src/postgres/sql/upstream-pool.ts';
 import { CONTROL } from '../control.ts';
-import { Lab, type Node, never, noProgress, settings } from '../lab.ts';
+import { type Node, never, noProgress, PostgresLab, settings } from '../lab.ts';
 
 const mounts = vi.hoisted(() => ({ below: null as string | null }));
 vi.mock('../../../src/postgres/provision/mounts.ts', () => ({
@@ -33,7 +33,7 @@ const SEGMENT = '000000010000000000000007';
 const FROM = { name: 'n1', host: '127.0.0.1', port: 1 };
 
 let folder: string;
-let lab: Lab;
+let lab: PostgresLab;
 let node: Node;
 /** pg_wal of another server on this machine. */
 let foreign: string;
@@ -52,7 +52,7 @@ beforeEach(async () => {
   mkdirSync(foreign);
   writeFileSync(join(foreign, SEGMENT), '');
   program('pg_basebackup', 'exit 1');
-  lab = new Lab();
+  lab = new PostgresLab();
   node = await lab.node('n2', { binDir: folder });
 });
 afterEach(async () => {

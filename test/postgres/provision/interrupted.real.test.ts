@@ -16,10 +16,10 @@ import { NotBegun } from '../../../src/postgres/postgres.ts';
 import { Markers, type WorkMarker } from '../../../src/postgres/provision/markers.ts';
 import {
   granted,
-  Lab,
   type Node,
   never,
   noProgress,
+  PostgresLab,
   primary,
   settings,
   standby,
@@ -27,7 +27,7 @@ import {
   until,
 } from '../lab.ts';
 
-const lab = new Lab();
+const lab = new PostgresLab();
 let a: Node;
 beforeAll(async () => {
   a = await primary(lab, 'a');

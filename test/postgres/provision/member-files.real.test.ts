@@ -5,16 +5,16 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import {
   caughtUp,
   granted,
-  Lab,
   type Node,
   never,
   noProgress,
+  PostgresLab,
   primary,
   settings,
   standby,
 } from '../lab.ts';
 
-const lab = new Lab();
+const lab = new PostgresLab();
 let source: Node;
 let copy: Node;
 const clone = () =>

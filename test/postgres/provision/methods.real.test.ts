@@ -18,9 +18,9 @@ import { RealClock } from '../../../src/base/clock.ts';
 import type { CustomMethod } from '../../../src/postgres/options.ts';
 import { takeInventory } from '../../../src/postgres/probe/inventory.ts';
 import { binDir } from '../../support/lab/index.ts';
-import { Lab, type Node, never, noProgress, settings, streaming, until } from '../lab.ts';
+import { type Node, never, noProgress, PostgresLab, settings, streaming, until } from '../lab.ts';
 
-const lab = new Lab();
+const lab = new PostgresLab();
 afterAll(async () => await lab.close());
 
 /** A shell script whose parameters are variables: `$datadir`, `$connstring`, … */

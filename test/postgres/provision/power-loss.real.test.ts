@@ -14,10 +14,10 @@ import {
 import { run } from '../../support/lab/run.ts';
 import { freeSharedMemory } from '../../support/lab/shared-memory.ts';
 import { needs } from '../../support/needs.ts';
-import { Lab, type Node, never, noProgress, settings } from '../lab.ts';
+import { type Node, never, noProgress, PostgresLab, settings } from '../lab.ts';
 
 const ROWS = 'SELECT count(*)::int AS rows FROM t';
-const lab = new Lab();
+const lab = new PostgresLab();
 afterAll(() => lab.close());
 
 async function newDisk(name: string): Promise<string> {

@@ -20,10 +20,10 @@ import type { Upstream } from '../../../src/core/model/model.ts';
 import type { LocalPostgresOptions } from '../../../src/postgres/options.ts';
 import { renameProblems } from '../../../src/replacement/inspect.ts';
 import { waitFor } from '../../support/lab/index.ts';
-import { Lab, type Node, never, noProgress, settings, streaming } from '../lab.ts';
+import { type Node, never, noProgress, PostgresLab, settings, streaming } from '../lab.ts';
 
 const upstream = JSON.parse(process.argv[2] ?? '') as Upstream;
-const lab = new Lab();
+const lab = new PostgresLab();
 const disk = join(lab.folder, 'disk');
 const filler = join(disk, 'filler');
 

@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { needs } from '../../support/needs.ts';
-import { Lab, type Node, primary } from '../lab.ts';
+import { type Node, PostgresLab, primary } from '../lab.ts';
 
 const run = promisify(execFile);
 const OWN_MOUNTS = ['--user', '--map-current-user', '--keep-caps', '--mount'];
@@ -12,7 +12,7 @@ const allowed = await run('unshare', [...OWN_MOUNTS, 'mount', '-t', 'tmpfs', 'tm
   () => false,
 );
 
-const lab = new Lab();
+const lab = new PostgresLab();
 let a: Node;
 beforeAll(async () => {
   // Segments of 16 MB would make the size of a copy a matter of chance.

@@ -3,7 +3,7 @@ import { existsSync, rmSync, statSync } from 'node:fs';
 import { basename } from 'node:path';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import type { RunRequest } from '../../../src/postgres/exec/run.ts';
-import { Lab, type Node, never, noProgress, primary, settings } from '../lab.ts';
+import { type Node, never, noProgress, PostgresLab, primary, settings } from '../lab.ts';
 
 const scene = vi.hoisted(() => ({ ran: [] as RunRequest[], fails: '', type: 0xef53 }));
 vi.mock(import('../../../src/postgres/exec/run.ts'), async (original) => {
@@ -31,7 +31,7 @@ const writers = (): string[] =>
     .filter(({ args }) => /^(?:--pgdata=|-e,.*syncfs|.*--source-server)/.test(args.join()))
     .map(({ file, args }) => `${basename(file)}${args.includes('--no-sync') ? ' unsynced' : ''}`);
 
-const lab = new Lab();
+const lab = new PostgresLab();
 let source: Node;
 let copy: Node;
 beforeAll(async () => {

@@ -14,17 +14,17 @@ import { allProcesses, processArguments } from '../../../src/base/proc.ts';
 import { askForTablespaces } from '../../../src/postgres/sql/upstream.ts';
 import {
   caughtUp,
-  Lab,
   type Node,
   never,
   noProgress,
+  PostgresLab,
   primary,
   settings,
   standby,
   streaming,
 } from '../lab.ts';
 
-const lab = new Lab();
+const lab = new PostgresLab();
 let a: Node;
 let b: Node;
 const wal = join(lab.folder, 'wal-of-b');

@@ -1,9 +1,9 @@
 /** A voter's disconnection, where a reload alone leaves the walreceiver running (rule S13). */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { Lab, type Node, primary, standby, until } from '../lab.ts';
+import { type Node, PostgresLab, primary, standby, until } from '../lab.ts';
 
 const RECEIVERS = "SELECT pid FROM pg_stat_activity WHERE backend_type = 'walreceiver'";
-const lab = new Lab();
+const lab = new PostgresLab();
 let a: Node;
 let b: Node;
 

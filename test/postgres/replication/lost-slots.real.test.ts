@@ -1,8 +1,8 @@
 /** How invalidated slots are observed, and that a new slot works (field D58). */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { Lab, type Node, primary, settings, until } from '../lab.ts';
+import { type Node, PostgresLab, primary, settings, until } from '../lab.ts';
 
-const lab = new Lab();
+const lab = new PostgresLab();
 let a: Node;
 beforeAll(async () => {
   a = await primary(lab, 'a');

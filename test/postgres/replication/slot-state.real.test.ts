@@ -1,8 +1,8 @@
 /** The state files of logical slots, in the format of this version of PostgreSQL. */
 import { afterAll, expect, test } from 'vitest';
-import { Lab, never, noProgress, primary, settings } from '../lab.ts';
+import { never, noProgress, PostgresLab, primary, settings } from '../lab.ts';
 
-const lab = new Lab();
+const lab = new PostgresLab();
 afterAll(async () => await lab.close());
 
 test('a stopped server has the definitions that it showed while it ran', async () => {

@@ -3,9 +3,9 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { PLACEHOLDER } from '../../../src/core/sync/quorum.ts';
-import { Lab, type Node, primary, settings, standby, streaming, until } from '../lab.ts';
+import { type Node, PostgresLab, primary, settings, standby, streaming, until } from '../lab.ts';
 
-const lab = new Lab();
+const lab = new PostgresLab();
 let a: Node;
 let b: Node;
 const on = settings({ synchronous: true });

@@ -23,10 +23,10 @@ import {
   caughtUp,
   clock,
   granted,
-  Lab,
   type Node,
   never,
   noProgress,
+  PostgresLab,
   primary,
   settings,
   standby,
@@ -39,9 +39,9 @@ const SMALL_WAL = { initdb: ['data-checksums', { 'wal-segsize': '1' }] };
 const binDir = process.env.TENURE_LAB_BIN_DIR;
 const BIN = binDir === undefined ? {} : { binDir };
 
-let lab: Lab;
+let lab: PostgresLab;
 beforeEach(() => {
-  lab = new Lab();
+  lab = new PostgresLab();
 });
 afterEach(async () => {
   vi.unstubAllEnvs();

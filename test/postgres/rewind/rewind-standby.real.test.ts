@@ -10,10 +10,10 @@ import {
   caughtUp,
   freePort,
   granted,
-  Lab,
   type Node,
   never,
   noProgress,
+  PostgresLab,
   primary,
   settings,
   standby,
@@ -27,7 +27,7 @@ const NO_CHECKPOINT = { timeline: 1, minRecoveryEndTimeline: 2 };
 /** Writing out a page has the same effect. pg_rewind uses that point to decide whether a rewind is needed. */
 const MOVES_MIN_RECOVERY_POINT = 'DROP TABLE filler';
 
-const lab = new Lab();
+const lab = new PostgresLab();
 afterAll(async () => await lab.close());
 
 const controlOf = async (node: Node) =>

@@ -13,15 +13,15 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { NotBegun } from '../../../src/postgres/postgres.ts';
 import { CONTROL } from '../control.ts';
-import { Lab, noProgress } from '../lab.ts';
+import { noProgress, PostgresLab } from '../lab.ts';
 
 const LOST = 'pg_rewind: error: server closed the connection unexpectedly';
 
 let folder: string;
-let lab: Lab;
+let lab: PostgresLab;
 beforeEach(() => {
   folder = mkdtempSync(join(tmpdir(), 'tenure-rewind.'));
-  lab = new Lab();
+  lab = new PostgresLab();
 });
 afterEach(async () => {
   await lab.close();

@@ -19,16 +19,16 @@ import {
   caughtUp,
   clock,
   granted,
-  Lab,
   type Node,
   never,
   noProgress,
+  PostgresLab,
   settings,
   streaming,
 } from '../lab.ts';
 
 const KEY_PASSWORD = 'key secret';
-const lab = new Lab();
+const lab = new PostgresLab();
 const authority = new Authority(join(lab.folder, 'ours'));
 const strangers = new Authority(join(lab.folder, 'theirs'));
 const server = authority.issue('server');

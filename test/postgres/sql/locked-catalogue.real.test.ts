@@ -1,8 +1,8 @@
 /** A lock on a shared catalog, as from VACUUM FULL, must not keep members from reporting their state. */
 import { afterAll, expect, test } from 'vitest';
-import { Lab, type Node, primary, standby, until } from '../lab.ts';
+import { type Node, PostgresLab, primary, standby, until } from '../lab.ts';
 
-const lab = new Lab();
+const lab = new PostgresLab();
 afterAll(async () => await lab.close());
 
 test.each(['pg_authid', 'pg_database'])(

@@ -5,9 +5,9 @@ import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vi
 import type { PostgresFacts } from '../../../src/core/model/model.ts';
 import { binDir } from '../../support/lab/binaries.ts';
 import { guarantee } from '../../support/lab/failures.ts';
-import { clock, Lab, type Node, never, primary, settings, standby, until } from '../lab.ts';
+import { clock, type Node, never, PostgresLab, primary, settings, standby, until } from '../lab.ts';
 
-const lab = new Lab();
+const lab = new PostgresLab();
 let a: Node;
 let b: Node;
 let admin: Client;

@@ -2,9 +2,9 @@
 import { afterAll, expect, test } from 'vitest';
 import { takeInventory } from '../../../src/postgres/probe/inventory.ts';
 import { guarantee } from '../../support/lab/failures.ts';
-import { Lab, never, noProgress, primary, settings } from '../lab.ts';
+import { never, noProgress, PostgresLab, primary, settings } from '../lab.ts';
 
-const lab = new Lab();
+const lab = new PostgresLab();
 afterAll(async () => await lab.close());
 
 const FORMER = { username: 'postgres', password: 'super secret' };

@@ -1,9 +1,9 @@
 import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { RealClock } from '../../../src/base/clock.ts';
 import { Session } from '../../../src/postgres/sql/session.ts';
-import { Lab, primary } from '../lab.ts';
+import { PostgresLab, primary } from '../lab.ts';
 
-const lab = new Lab();
+const lab = new PostgresLab();
 afterAll(async () => await lab.close());
 
 test('a login that is restarted after its last query does not yield the closed connection', async () => {

@@ -2,9 +2,9 @@
 import { Client } from 'pg';
 import { afterAll, expect, test } from 'vitest';
 import { clientConfig } from '../../../src/postgres/sql/connect.ts';
-import { caughtUp, granted, Lab, never, noProgress, primary, standby } from '../lab.ts';
+import { caughtUp, granted, never, noProgress, PostgresLab, primary, standby } from '../lab.ts';
 
-const lab = new Lab();
+const lab = new PostgresLab();
 afterAll(async () => await lab.close());
 
 test('no query is compiled', async () => {

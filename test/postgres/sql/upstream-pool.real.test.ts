@@ -5,9 +5,9 @@ import { afterAll, expect, test } from 'vitest';
 import { parseLsn } from '../../../src/core/model/lsn.ts';
 import { PostgresError } from '../../../src/postgres/postgres.ts';
 import { guarantee } from '../../support/lab/failures.ts';
-import { caughtUp, Lab, type Node, primary, standby, until } from '../lab.ts';
+import { caughtUp, type Node, PostgresLab, primary, standby, until } from '../lab.ts';
 
-const lab = new Lab();
+const lab = new PostgresLab();
 afterAll(async () => await lab.close());
 
 /** Process ids of connections for replication that stream nothing. */

@@ -9,9 +9,9 @@ import { Tools } from '../../../src/postgres/exec/tools.ts';
 import { parseControlBytes, withMinimumRecovery } from '../../../src/postgres/wal/controlbytes.ts';
 import { type ControlData, parseControlData } from '../../../src/postgres/wal/controlfile.ts';
 import { shutdownCheckpointEnd } from '../../../src/postgres/wal/wal-math.ts';
-import { caughtUp, clock, Lab, type Node, primary, standby } from '../lab.ts';
+import { caughtUp, clock, type Node, PostgresLab, primary, standby } from '../lab.ts';
 
-const lab = new Lab();
+const lab = new PostgresLab();
 afterAll(async () => await lab.close());
 
 const fileOf = (node: Node): string => join(node.dataDir, 'global', 'pg_control');

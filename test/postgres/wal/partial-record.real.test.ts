@@ -5,16 +5,16 @@ import { afterAll, expect, test } from 'vitest';
 import {
   caughtUp,
   granted,
-  Lab,
   never,
   noProgress,
+  PostgresLab,
   primary,
   standby,
   streaming,
   until,
 } from '../lab.ts';
 
-const lab = new Lab();
+const lab = new PostgresLab();
 afterAll(async () => await lab.close());
 
 test('the old primary follows the new one although its WAL ends with a partial record', async () => {

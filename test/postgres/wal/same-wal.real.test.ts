@@ -5,16 +5,16 @@ import { afterAll, expect, test } from 'vitest';
 import {
   caughtUp,
   granted,
-  Lab,
   type Node,
   never,
   noProgress,
+  PostgresLab,
   primary,
   settings,
   standby,
 } from '../lab.ts';
 
-const lab = new Lab();
+const lab = new PostgresLab();
 afterAll(async () => await lab.close());
 
 /** The comparison as made by the stopped `node`. */

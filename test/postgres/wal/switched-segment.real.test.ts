@@ -4,9 +4,9 @@ import { gzipSync } from 'node:zlib';
 import { afterAll, expect, test } from 'vitest';
 import { compareWithArchive } from '../../../src/postgres/archive/commands.ts';
 import type { Parts } from '../../../src/postgres/parts.ts';
-import { Lab, primary } from '../lab.ts';
+import { PostgresLab, primary } from '../lab.ts';
 
-const lab = new Lab();
+const lab = new PostgresLab();
 afterAll(async () => await lab.close());
 
 test('copies of a segment that differ only after its switch record are the same', async () => {

@@ -8,10 +8,10 @@ import { writeStubs } from '../../../src/postgres/wal/history.ts';
 import {
   caughtUp,
   granted,
-  Lab,
   type Node,
   never,
   noProgress,
+  PostgresLab,
   primary,
   settings,
   standby,
@@ -19,7 +19,7 @@ import {
   until,
 } from '../lab.ts';
 
-const lab = new Lab();
+const lab = new PostgresLab();
 afterAll(async () => await lab.close());
 
 const look = async (of: Node, searchWalEnd = false) => await of.postgres.observe({ searchWalEnd });

@@ -3,7 +3,7 @@
  * more than there are, and the next leader does not say that they were kept when it lacks one.
  */
 import { parseLsn } from '../../../src/core/model/lsn.ts';
-import type { Node } from '../node.ts';
+import type { SimNode } from '../node.ts';
 import type { WalRecord } from '../postgres/wal.ts';
 import type { Machine } from '../world.ts';
 import type { Watched } from './watched.ts';
@@ -85,7 +85,7 @@ export class CancelledWaits {
     return nodes.some((node) => (node.server.replication.lostAt.get(server) ?? 0) > since);
   }
 
-  #expect(node: Node, record: WalRecord): void {
+  #expect(node: SimNode, record: WalRecord): void {
     const { world, truth, violate } = this.#options;
     const { server, name } = node;
     const { generation } = server;
@@ -105,12 +105,12 @@ export class CancelledWaits {
     world.scheduler.after(LOOK_MS, look);
   }
 
-  #confirmed(node: Node, record: WalRecord): boolean {
+  #confirmed(node: SimNode, record: WalRecord): boolean {
     return this.#options.nodes.some((other) => other !== node && other.disk.wal.holds(record));
   }
 
   /** Looks that take long see less: at the store, and at the others when a switchover is asked for. */
-  #steady({ name, daemon, up, frozen, server }: Node): boolean {
+  #steady({ name, daemon, up, frozen, server }: SimNode): boolean {
     const { world, truth } = this.#options;
     // Each HA cycle waits for a server that no longer accepts connections.
     if (

@@ -7,7 +7,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { decide } from '../../../src/core/decide.ts';
 import type { Decision, Observation } from '../../../src/core/model/model.ts';
 import type { Settings } from '../../../src/core/model/settings.ts';
-import type { Node } from '../node.ts';
+import type { SimNode } from '../node.ts';
 import type { Wal, WalRecord } from '../postgres/wal.ts';
 import type { Modes } from '../schedule.ts';
 import type { StoreTruth } from '../store-truth.ts';
@@ -72,7 +72,7 @@ export class Checks implements Witness {
   readonly #tagged: Tagged | null;
   readonly #writes: GuardedWrites;
   readonly #world: World;
-  readonly #nodes: readonly Node[];
+  readonly #nodes: readonly SimNode[];
   readonly #truth: StoreTruth;
   readonly #recording: boolean;
   /** Who wrote on each timeline. */
@@ -93,13 +93,13 @@ export class Checks implements Witness {
   readonly #pausedAt = new Map<string, number>();
   /** What each node's last daemon went by. */
   readonly #settings = new Map<string, Settings>();
-  #lastElected: Node | null = null;
+  #lastElected: SimNode | null = null;
   #lookedAt = 0;
   #acknowledgedAt: number | null = null;
 
   constructor(
     world: World,
-    nodes: readonly Node[],
+    nodes: readonly SimNode[],
     truth: StoreTruth,
     modes: Modes,
     recording: boolean,
@@ -146,7 +146,7 @@ export class Checks implements Witness {
   }
 
   /** A primary whose daemon was stopped in a pause is not fenced, so no standby that reaches it may be elected. */
-  #notBesideLastPrimary(winner: Node): void {
+  #notBesideLastPrimary(winner: SimNode): void {
     const last = this.#lastElected;
     if (last === null || last === winner || winner.patroni !== null || winner.server.serves) return;
     const { name, server, daemon, frozen, thawedAt, supervised } = last;
@@ -159,7 +159,7 @@ export class Checks implements Witness {
   }
 
   /** The store knows of a timeline after the one of this node, which some member is on. */
-  #showsLater({ disk: { wal } }: Node): boolean {
+  #showsLater({ disk: { wal } }: SimNode): boolean {
     const later = this.#nodes
       .map(({ disk }) => disk.wal.timeline)
       .filter((one) => one > wal.timeline);
@@ -172,7 +172,7 @@ export class Checks implements Witness {
    * Where `tenure/elected` does not have it, a member's address is gone with its keys: a daemon that has begun since
    * they were revoked, or was cut off then, has nobody to ask.
    */
-  #knew({ name, daemon }: Node, revokedAt: number): boolean {
+  #knew({ name, daemon }: SimNode, revokedAt: number): boolean {
     const { scheduler, network } = this.#world;
     const began = daemon?.process.startedAt ?? 0;
     return began <= revokedAt && network.connectedFor(name, STORE, scheduler.now - revokedAt);
@@ -183,7 +183,7 @@ export class Checks implements Witness {
     const { now } = this.#world.scheduler;
     const passed = now - this.#lookedAt;
     this.#lookedAt = now;
-    let guarded: Node | null = null;
+    let guarded: SimNode | null = null;
     let unguarded = false;
     for (const node of this.#nodes) {
       this.#notePause(node);
@@ -205,7 +205,7 @@ export class Checks implements Witness {
   }
 
   /** Failsafe mode: everybody who may race has promised this leader not to, and it still stands. */
-  #promised({ name }: Node): boolean {
+  #promised({ name }: SimNode): boolean {
     const { failsafe, formerFailsafes } = this.#truth;
     return [failsafe, ...formerFailsafes].some((named) => this.#agreed(name, named));
   }
@@ -219,7 +219,7 @@ export class Checks implements Witness {
     });
   }
 
-  #notePause({ name, daemon, watchdog }: Node): void {
+  #notePause({ name, daemon, watchdog }: SimNode): void {
     if (daemon?.policy.settings.paused !== true) {
       const ended = this.#pausedSince.size > 0 && this.#pausedSince.delete(name);
       if (ended && daemon != null) this.#settings.set(name, daemon.policy.settings);
@@ -233,7 +233,7 @@ export class Checks implements Witness {
   }
 
   /** The agent or its guard is there to keep the promise: running, not just back, and not told to let go. */
-  guarded(node: Node): boolean {
+  guarded(node: SimNode): boolean {
     const { now } = this.#world.scheduler;
     const { daemon, guard, patroni } = node;
     // Patroni keeps its promises while it runs and leads: what it does too late is its own affair.
@@ -253,7 +253,7 @@ export class Checks implements Witness {
   }
 
   /** The node's last daemon knew of a pause: its guard is disarmed, and it has one ttl when it ends. */
-  #paused({ name, daemon }: Node, now: number): boolean {
+  #paused({ name, daemon }: SimNode, now: number): boolean {
     const known = daemon?.policy.settings ?? this.#settings.get(name);
     if (known === undefined) return false;
     if (daemon !== null) this.#settings.set(name, known);

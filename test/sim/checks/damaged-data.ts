@@ -1,6 +1,6 @@
 /** A member that has reported damaged data leads only as the last choice, and is not cloned while a sound one runs. */
 import type { Decision } from '../../../src/core/model/model.ts';
-import type { Node } from '../node.ts';
+import type { SimNode } from '../node.ts';
 import type { Machine } from '../world.ts';
 import { canTell, isWanted, type Losses } from './losses.ts';
 import { storeIsWell } from './steady.ts';
@@ -50,7 +50,7 @@ export class DamagedData {
     }
   }
 
-  #isKnownAsDamaged(node: Node): boolean {
+  #isKnownAsDamaged(node: SimNode): boolean {
     const { world, nodes, truth } = this.#watched;
     const { damage, damageRecord } = node.disk;
     if (damage === null || damageRecord === null || !storeIsWell(this.#watched)) return false;
@@ -64,7 +64,7 @@ export class DamagedData {
   }
 }
 
-function isSound({ disk }: Node): boolean {
+function isSound({ disk }: SimNode): boolean {
   const { kind, broken, damage, damageRecord, controlDamaged } = disk;
   return kind === 'cluster' && (broken ?? damage ?? damageRecord) === null && !controlDamaged;
 }

@@ -4,7 +4,7 @@
  * behind the last published position; nothing is destroyed while it is the only copy.
  */
 import { COMING_BACK_MS } from '../../../src/core/memory/former-members.ts';
-import type { Node } from '../node.ts';
+import type { SimNode } from '../node.ts';
 import type { Wal, WalRecord } from '../postgres/wal.ts';
 import type { StoreTruth, Vacancy } from '../store-truth.ts';
 import { neverLeads } from '../tags.ts';
@@ -27,7 +27,7 @@ export class Losses {
   /** Acknowledged while no agent guarded the server; whatever becomes of them. */
   unguardedCount = 0;
   readonly #world: World;
-  readonly #nodes: readonly Node[];
+  readonly #nodes: readonly SimNode[];
   readonly #truth: StoreTruth;
   readonly #violate: (kind: string, text: string) => void;
   /** Positions and lag decide who leads, not `/sync`. */
@@ -63,7 +63,7 @@ export class Losses {
 
   constructor(
     world: World,
-    nodes: readonly Node[],
+    nodes: readonly SimNode[],
     truth: StoreTruth,
     violate: (kind: string, text: string) => void,
     racing: boolean,
@@ -98,7 +98,7 @@ export class Losses {
   }
 
   /** An operator's doing: what only this disk had is gone. */
-  diskLost(node: Node): void {
+  diskLost(node: SimNode): void {
     const others = this.#nodes.filter((other) => other !== node);
     this.#kept = this.#kept.filter((record) => others.some(({ disk }) => disk.wal.holds(record)));
   }
@@ -319,7 +319,7 @@ export class Losses {
    * As a standby that may lead, undisturbed for a while, and able to say so to `asking`. It has to have run when the key was
    * taken: a promotion may take its time.
    */
-  living(node: Node, asking: Machine): boolean {
+  living(node: SimNode, asking: Machine): boolean {
     const { now } = this.#world.scheduler;
     const elected = Math.min(now, this.#truth.since);
     const connectedMs = STEADY_MS + now - elected;
@@ -352,7 +352,7 @@ export class Losses {
 }
 
 /** Its daemon has run for a while, and `asking` could ask it. */
-export function canTell(world: World, { name, up, daemon }: Node, asking: Machine): boolean {
+export function canTell(world: World, { name, up, daemon }: SimNode, asking: Machine): boolean {
   if (!up || daemon?.process.runs !== true) return false;
   const { startedAt, resumedAt } = daemon.process;
   const { network, scheduler } = world;

@@ -2,7 +2,7 @@
  * Rule S14: what one member has lost of its WAL is not lost to the cluster while another copy can answer. In a
  * synchronous mode, a member may lead without such a commit only after it has waited about a ttl for that copy.
  */
-import type { Node } from '../node.ts';
+import type { SimNode } from '../node.ts';
 import type { WalRecord } from '../postgres/wal.ts';
 import type { Machine } from '../world.ts';
 import { canTell, isWanted } from './losses.ts';
@@ -23,7 +23,7 @@ export class LostWal {
   readonly #watched: Watched;
   readonly #ledgers: { readonly all: Ledger; readonly promised: Ledger };
   /** The member that has lost WAL and has neither led nor caught up since, and the commits that it lost. */
-  #damage: { readonly node: Node; readonly at: number; readonly lost: Set<WalRecord> } | null =
+  #damage: { readonly node: SimNode; readonly at: number; readonly lost: Set<WalRecord> } | null =
     null;
   /** The members that have ever lost WAL. Their slots have moved on, so the leader may have recycled what they need. */
   readonly victims = new Set<string>();
@@ -34,7 +34,7 @@ export class LostWal {
   }
 
   /** The member that still lacks what it has lost. */
-  #damaged(): Node | null {
+  #damaged(): SimNode | null {
     const { nodes, truth } = this.#watched;
     const node = this.#damage?.node;
     const leader = nodes.find(({ name, server }) => name === truth.leader && server.serves);
@@ -56,7 +56,7 @@ export class LostWal {
     return this.#damaged() === null;
   }
 
-  losesWal(node: Node, damage: () => void): void {
+  losesWal(node: SimNode, damage: () => void): void {
     const { nodes, world } = this.#watched;
     const before = node.disk.wal;
     damage();
@@ -98,7 +98,7 @@ export class LostWal {
     this.#giveUp(missing);
   }
 
-  #answers(node: Node, asking: Node): boolean {
+  #answers(node: SimNode, asking: SimNode): boolean {
     const { world, truth } = this.#watched;
     const { server, disk, name } = node;
     const runsMs = truth.since - Math.max(server.since, server.wentOnAt);

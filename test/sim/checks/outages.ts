@@ -3,7 +3,7 @@
  * is cut off from the store must not hold the others up for longer than its lease, a stop and one election.
  */
 
-import type { Node } from '../node.ts';
+import type { SimNode } from '../node.ts';
 import type { Schedule } from '../schedule.ts';
 import { STORE } from '../world.ts';
 import { BY_HAND, memberState, storeIsWell } from './steady.ts';
@@ -24,7 +24,7 @@ export class Outages {
   #since = 0;
   #before = '';
   /** When each was last seen being copied: it gives that up a ttl after the key of a silent source has gone. */
-  readonly #copiedAt = new Map<Node, number>();
+  readonly #copiedAt = new Map<SimNode, number>();
   /** Longest in force so far, ms. */
   #ttlMs = 0;
 
@@ -92,7 +92,7 @@ export class Outages {
   }
 
   /** Then it waits a ttl for the former leader, when the winner of that hand-over is gone. */
-  #lacksHandover({ disk }: Node): boolean {
+  #lacksHandover({ disk }: SimNode): boolean {
     const { handedOver, leader } = this.#options.truth;
     return leader === null && handedOver !== null && !disk.wal.holds(handedOver.end);
   }
@@ -109,7 +109,7 @@ export class Outages {
 
   /** The election waits for a member that answers and has more WAL, even if it cannot reach etcd. */
   #mayLead(
-    { name, disk, server, promotedByHand, watchdog, prePromote }: Node,
+    { name, disk, server, promotedByHand, watchdog, prePromote }: SimNode,
     least: number,
   ): boolean {
     // It may be left to an operator.
@@ -118,7 +118,7 @@ export class Outages {
     const { world, nodes } = this.#options;
     const { end, timeline } = disk.wal;
     // The newer timeline takes precedence.
-    const isAhead = ({ disk: { wal } }: Node): boolean =>
+    const isAhead = ({ disk: { wal } }: SimNode): boolean =>
       wal.timeline === timeline ? wal.end > end : wal.timeline > timeline;
     // A member whose promotion failed yields to the others for a while, even with a short ttl. See
     // test/sim/found/only-heir-could-not-be-promoted.json.

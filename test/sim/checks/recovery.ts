@@ -4,7 +4,7 @@
  */
 import { parseRequirement } from '../../../src/core/sync/quorum.ts';
 import { isPrimary } from '../clients.ts';
-import type { Node } from '../node.ts';
+import type { SimNode } from '../node.ts';
 import type { SlotChecks } from '../slots/checks.ts';
 import type { StoreTruth } from '../store-truth.ts';
 import { neverLeads } from '../tags.ts';
@@ -62,12 +62,12 @@ export class Wellness {
       .map(({ name }) => `${name} has damaged data`);
   }
 
-  #sourceOf(node: Node, leader: Node): Node | null {
+  #sourceOf(node: SimNode, leader: SimNode): SimNode | null {
     return this.#stays(node, leader) ? leader : sourceOf(node, leader, this.#options.nodes);
   }
 
   /** In strict mode whom `/sync` names streams from the leader, unless another's tags put that one there to confirm. */
-  #stays(node: Node, leader: Node): boolean {
+  #stays(node: SimNode, leader: SimNode): boolean {
     const { nodes, truth } = this.#options;
     const { synchronous_mode: mode = 'off', synchronous_mode_strict: strict } = truth.config;
     if (mode === 'off' || strict !== true) return false;
@@ -80,7 +80,7 @@ export class Wellness {
   }
 
   /** As many standbys confirm each commit as were asked for, and may lead for that. */
-  #unconfirmed(leader: Node): readonly string[] {
+  #unconfirmed(leader: SimNode): readonly string[] {
     const { nodes, truth } = this.#options;
     const { synchronous_mode: mode = 'off', synchronous_node_count: count = 1 } = truth.config;
     const { names } = leader.server.commits;
@@ -97,7 +97,7 @@ export class Wellness {
   }
 
   /** Strict mode without a standby that could confirm commits. The client gate then stays closed. */
-  #waitsByDesign(leader: Node): boolean {
+  #waitsByDesign(leader: SimNode): boolean {
     const { nodes, truth } = this.#options;
     const { synchronous_mode: mode = 'off', synchronous_mode_strict: strict } = truth.config;
     return (
@@ -107,7 +107,7 @@ export class Wellness {
     );
   }
 
-  #unanswered(leader: Node): readonly string[] {
+  #unanswered(leader: SimNode): readonly string[] {
     const silentMs = this.#options.world.scheduler.now - leader.server.commits.acknowledgedAt;
     return silentMs <= ANSWERED_MS ? [] : [`${leader.name} answers no client`];
   }
@@ -122,12 +122,12 @@ export class Wellness {
 }
 
 /** Where a backup brought the leader's own back, it need not write it again. */
-function ownPromise({ sync, backupSync }: StoreTruth, { name }: Node): StoreTruth['sync'] {
+function ownPromise({ sync, backupSync }: StoreTruth, { name }: SimNode): StoreTruth['sync'] {
   return [sync, backupSync].find((one) => one?.leader === name) ?? null;
 }
 
 /** Whoever streams from another standby confirms nothing to the leader. */
-function mayConfirm(node: Node, leader: Node, nodes: readonly Node[]): boolean {
+function mayConfirm(node: SimNode, leader: SimNode, nodes: readonly SimNode[]): boolean {
   const { nosync, nostream } = node.tags;
   if (node === leader || nosync === true || nostream === true) return false;
   return sourceOf(node, leader, nodes) === leader;
@@ -135,9 +135,9 @@ function mayConfirm(node: Node, leader: Node, nodes: readonly Node[]): boolean {
 
 /** Empty when it has what it should; `from` is null for a member that streams from nobody. */
 function notStreaming(
-  { name, server: { replication }, disk }: Node,
-  from: Node | null,
-  leader: Node,
+  { name, server: { replication }, disk }: SimNode,
+  from: SimNode | null,
+  leader: SimNode,
 ): readonly string[] {
   const { head, end, timeline } = disk.wal;
   if (from === null) {

@@ -1,5 +1,5 @@
 /** An outage of the store alone must not make the watchdog reset a machine (field D4). */
-import type { Node } from '../node.ts';
+import type { SimNode } from '../node.ts';
 import type { Watched } from './watched.ts';
 
 /** For a daemon to see that its server has ended, ms. */
@@ -14,7 +14,7 @@ export function watchResets({ world, nodes, violate }: Watched): void {
 }
 
 /** The daemon that it last heard has run ever since, and could see that nothing takes writes. */
-function isNeedless({ daemon, server, disk }: Node, heardAt: number, now: number): boolean {
+function isNeedless({ daemon, server, disk }: SimNode, heardAt: number, now: number): boolean {
   if (daemon?.process.runs !== true || disk.hangs !== null || server.deaf) return false;
   const { startedAt, resumedAt } = daemon.process;
   // The end of the daemon before it was a keep-alive, perhaps in the same instant.

@@ -2,7 +2,7 @@
  * If a switchover's first winner is not promoted, a standby that lacks the shutdown LSN waits one ttl (rule
  * F4). See test/sim/found/unpromoted-heir-tries-again.json.
  */
-import type { Node } from '../node.ts';
+import type { SimNode } from '../node.ts';
 import type { Wal, WalRecord } from '../postgres/wal.ts';
 import type { StoreTruth } from '../store-truth.ts';
 import { neverLeads } from '../tags.ts';
@@ -11,7 +11,7 @@ import { neverLeads } from '../tags.ts';
 const WAITED_SHARE = 0.8;
 
 export class AwaitedEnd {
-  readonly #nodes: readonly Node[];
+  readonly #nodes: readonly SimNode[];
   readonly #truth: StoreTruth;
   /** When a winner was first without the key again after the hand-over with this end, virtual ms. */
   #unmet: { readonly end: WalRecord; readonly at: number } | null = null;
@@ -22,7 +22,7 @@ export class AwaitedEnd {
   /** Shortest in force at any election, ms. */
   #ttlMs = Number.POSITIVE_INFINITY;
 
-  constructor(nodes: readonly Node[], truth: StoreTruth) {
+  constructor(nodes: readonly SimNode[], truth: StoreTruth) {
     this.#nodes = nodes;
     this.#truth = truth;
   }
@@ -55,7 +55,7 @@ export class AwaitedEnd {
     return since - this.#unmet.at < WAITED_SHARE * this.#ttlMs ? end : null;
   }
 
-  #node(name: string): Node | undefined {
+  #node(name: string): SimNode | undefined {
     return this.#nodes.find((node) => node.name === name);
   }
 }

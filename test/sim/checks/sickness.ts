@@ -6,7 +6,7 @@
  * and the other checks apply.
  */
 import { isSickness } from '../fault-kinds.ts';
-import type { Node } from '../node.ts';
+import type { SimNode } from '../node.ts';
 import type { Schedule } from '../schedule.ts';
 import type { Watched } from './watched.ts';
 
@@ -21,7 +21,7 @@ const SETTLING_MS = 15_000;
 interface Episode {
   readonly expectation: Expectation;
   readonly kind: string;
-  readonly sick: Node;
+  readonly sick: SimNode;
   readonly since: number;
   /** The sick machine led at the beginning. */
   readonly led: boolean;
@@ -52,7 +52,7 @@ export class Sicknesses {
   }
 
   /** Returns a function that ends the sickness. Undefined: the cluster has not recovered from the last one. */
-  begin(expectation: Expectation, sick: Node, kind: string): (() => void) | undefined {
+  begin(expectation: Expectation, sick: SimNode, kind: string): (() => void) | undefined {
     const { world, truth } = this.#watched;
     const since = world.scheduler.now;
     if (this.#episode !== null || since - this.#endedAt < SETTLING_MS) return undefined;

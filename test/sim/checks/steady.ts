@@ -1,6 +1,6 @@
 /** Whether faults leave etcd and a member alone, so that a check may hold the daemons to a time limit. */
 import type { FaultKind } from '../fault-kinds.ts';
-import type { Node } from '../node.ts';
+import type { SimNode } from '../node.ts';
 import { STORE } from '../world.ts';
 import type { Watched } from './watched.ts';
 
@@ -23,7 +23,7 @@ export function storeIsWell({ world, truth }: Watched): boolean {
   );
 }
 
-export function memberState(node: Node, { world, nodes }: Watched): 'well' | 'gone' | 'changes' {
+export function memberState(node: SimNode, { world, nodes }: Watched): 'well' | 'gone' | 'changes' {
   const { name, server, disk, daemon } = node;
   if (!node.up || !world.network.connected(name, STORE)) return 'gone';
   if (world.scheduler.now < node.prePromote.endsAt) return 'changes';

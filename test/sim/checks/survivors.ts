@@ -4,7 +4,7 @@
  */
 import type { FaultKind } from '../fault-kinds.ts';
 import { LONGEST_REPLAY_LAG_MS } from '../faults/replay.ts';
-import type { Node } from '../node.ts';
+import type { SimNode } from '../node.ts';
 import type { Schedule } from '../schedule.ts';
 import type { SyncTruth } from '../store-truth.ts';
 import { neverLeads } from '../tags.ts';
@@ -99,7 +99,7 @@ export class Survivors {
   }
 
   /** A member that could be given every commit and then be promoted. */
-  #heir(sync: SyncTruth, survivors: readonly Node[]): Node | undefined {
+  #heir(sync: SyncTruth, survivors: readonly SimNode[]): SimNode | undefined {
     const timeline = Math.max(...this.#watched.nodes.map(({ disk }) => disk.wal.timeline));
     const current = survivors.filter(
       ({ disk }) =>
@@ -114,7 +114,7 @@ export class Survivors {
   }
 
   /** Only with takeovers: without them a voter keeps its place for half a ttl. */
-  #deadVoter(sync: SyncTruth): Node | undefined {
+  #deadVoter(sync: SyncTruth): SimNode | undefined {
     const { nodes, truth } = this.#watched;
     const leader = nodes.find(({ name }) => name === truth.leader);
     if (!this.#schedule.modes.takeover || leader?.name !== sync.leader) return undefined;
@@ -129,7 +129,7 @@ export class Survivors {
   }
 }
 
-function mayLead(node: Node): boolean {
+function mayLead(node: SimNode): boolean {
   const { watchdog, prePromote, server } = node;
   const hindered =
     watchdog?.bars === true || prePromote.does !== null || server.failingStep !== null;
@@ -137,6 +137,6 @@ function mayLead(node: Node): boolean {
 }
 
 /** A delayed standby starts no walreceiver until its delay has passed. */
-function canStream({ tags, server }: Node): boolean {
+function canStream({ tags, server }: SimNode): boolean {
   return tags.nostream !== true && server.replay.conditions.delayMs === 0;
 }

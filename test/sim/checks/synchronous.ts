@@ -8,7 +8,7 @@
  */
 
 import { HELD_WALSENDER_MS } from '../faults/faults.ts';
-import type { Node } from '../node.ts';
+import type { SimNode } from '../node.ts';
 import type { WalRecord } from '../postgres/wal.ts';
 import type { Modes } from '../schedule.ts';
 import type { StoreTruth, SyncTruth } from '../store-truth.ts';
@@ -26,7 +26,7 @@ const HEARD_MS = 10_000;
 
 export class SynchronousPromises {
   readonly #modes: Modes;
-  readonly #nodes: readonly Node[];
+  readonly #nodes: readonly SimNode[];
   readonly #truth: StoreTruth;
   readonly #world: World;
   readonly #violate: (kind: string, text: string) => void;
@@ -48,7 +48,7 @@ export class SynchronousPromises {
 
   constructor(
     modes: Modes,
-    nodes: readonly Node[],
+    nodes: readonly SimNode[],
     truth: StoreTruth,
     world: World,
     violate: (kind: string, text: string) => void,
@@ -196,7 +196,7 @@ export class SynchronousPromises {
   }
 
   /** An operator's doing: what only this disk had is gone. */
-  diskLost(node: Node): void {
+  diskLost(node: SimNode): void {
     const others = this.#nodes.filter((other) => other !== node);
     this.#kept = this.#kept.filter((record) => others.some((other) => holds(other, record)));
   }
@@ -281,7 +281,10 @@ export class SynchronousPromises {
   }
 }
 
-function electorsOf({ leader, standbys }: SyncTruth, nodes: readonly Node[]): readonly Node[] {
+function electorsOf(
+  { leader, standbys }: SyncTruth,
+  nodes: readonly SimNode[],
+): readonly SimNode[] {
   return nodes.filter(({ name }) => name === leader || standbys.includes(name));
 }
 

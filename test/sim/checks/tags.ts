@@ -1,5 +1,5 @@
 /** What must come of the members' tags, whatever happens. */
-import type { Node } from '../node.ts';
+import type { SimNode } from '../node.ts';
 import type { SyncTruth } from '../store-truth.ts';
 import { neverLeads } from '../tags.ts';
 import { type Machine, STORE } from '../world.ts';
@@ -55,13 +55,17 @@ export class Tagged {
  * Whom a member streams from when all are well; null: nobody. Those whose tags make a ring would get nothing
  * from each other, and stream from the leader.
  */
-export function sourceOf(node: Node, leader: Node, nodes: readonly Node[]): Node | null {
+export function sourceOf(
+  node: SimNode,
+  leader: SimNode,
+  nodes: readonly SimNode[],
+): SimNode | null {
   const { nostream, replicatefrom } = node.tags;
   if (nostream === true) return null;
   const upstream = named(replicatefrom, nodes);
   if (upstream === undefined) return leader;
-  const passed = new Set<Node>();
-  let at: Node | undefined = upstream;
+  const passed = new Set<SimNode>();
+  let at: SimNode | undefined = upstream;
   while (at !== undefined && at !== leader && !passed.has(at)) {
     if (at === node) return leader;
     passed.add(at);
@@ -70,6 +74,6 @@ export function sourceOf(node: Node, leader: Node, nodes: readonly Node[]): Node
   return upstream;
 }
 
-function named(name: string | undefined, nodes: readonly Node[]): Node | undefined {
+function named(name: string | undefined, nodes: readonly SimNode[]): SimNode | undefined {
   return name === undefined ? undefined : nodes.find((node) => node.name === name);
 }

@@ -2,7 +2,7 @@
  * Rule S13. A deposed primary may run beside its successor until its lease ends. Whether fenced or
  * not, it must acknowledge no commit that the successor lacked when it took the leader key.
  */
-import type { Node } from '../node.ts';
+import type { SimNode } from '../node.ts';
 import type { WalRecord } from '../postgres/wal.ts';
 import type { Machine } from '../world.ts';
 import type { Watched } from './watched.ts';
@@ -53,7 +53,7 @@ export class Takeovers {
   }
 
   /** In a schedule with a sickness, sickness.ts judges the moves. */
-  #wasReachable({ name, daemon, server }: Node, winner: Node): boolean {
+  #wasReachable({ name, daemon, server }: SimNode, winner: SimNode): boolean {
     const { network, scheduler } = this.#watched.world;
     if (daemon?.process.runs !== true || server.pace.watched) return false;
     // A winner that was stopped after its decision acts on what it knew before.

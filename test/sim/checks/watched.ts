@@ -1,11 +1,11 @@
 /** What a check sees, and whom it tells. */
-import type { Node } from '../node.ts';
+import type { SimNode } from '../node.ts';
 import type { StoreTruth } from '../store-truth.ts';
 import type { World } from '../world.ts';
 
 export interface Watched {
   readonly world: World;
-  readonly nodes: readonly Node[];
+  readonly nodes: readonly SimNode[];
   readonly truth: StoreTruth;
   readonly violate: (kind: string, text: string) => void;
 }

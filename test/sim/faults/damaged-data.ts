@@ -4,7 +4,7 @@
  */
 
 import type { Damage, DamageReport } from '../../../src/core/model/damage.ts';
-import type { Node } from '../node.ts';
+import type { SimNode } from '../node.ts';
 import type { Fault } from '../schedule.ts';
 import { isWhole } from './lost-wal.ts';
 import type { FaultTarget, Undo } from './target.ts';
@@ -20,13 +20,13 @@ function mayDamage({ damages, nodes }: FaultTarget): boolean {
 }
 
 /** In half of the cases the machine is off meanwhile. */
-function whileRunningOrOff(node: Node, { amount }: Fault): Undo {
+function whileRunningOrOff(node: SimNode, { amount }: Fault): Undo {
   if (amount < 0.5) return () => undefined;
   node.crash();
   return () => node.boot();
 }
 
-export function damageRelation(target: FaultTarget, node: Node, fault: Fault): Undo | undefined {
+export function damageRelation(target: FaultTarget, node: SimNode, fault: Fault): Undo | undefined {
   if (!mayDamage(target)) return undefined;
   const { scheduler } = target.world;
   // A short or missing file concerns the whole relation.
@@ -39,7 +39,7 @@ export function damageRelation(target: FaultTarget, node: Node, fault: Fault): U
   const look = (): void => {
     for (const one of target.nodes) report(one, target);
     const { nodes } = target;
-    const remains = ({ disk, daemon }: Node): boolean =>
+    const remains = ({ disk, daemon }: SimNode): boolean =>
       (disk.damage ?? disk.damageRecord ?? daemon?.runtime.status.damageReport.sound) != null;
     if (nodes.some(remains)) scheduler.after(LOOK_MS, look);
   };
@@ -48,7 +48,7 @@ export function damageRelation(target: FaultTarget, node: Node, fault: Fault): U
 }
 
 /** Brings the record in the state directory up to date, and gives the daemon what it is to publish. */
-function report(node: Node, { world, nodes }: FaultTarget): void {
+function report(node: SimNode, { world, nodes }: FaultTarget): void {
   const { disk, server, daemon } = node;
   const { now } = world.scheduler;
   if (daemon?.process.runs !== true) return;
@@ -77,7 +77,11 @@ function published({ id, places, incarnation }: Damage, present: string | null):
 }
 
 /** Only beside standbys that stream: commits that have one copy cannot outlast its loss. */
-export function damageControlFile(target: FaultTarget, node: Node, fault: Fault): Undo | undefined {
+export function damageControlFile(
+  target: FaultTarget,
+  node: SimNode,
+  fault: Fault,
+): Undo | undefined {
   const leader = target.leader();
   const streaming = leader?.server.followers().length ?? 0;
   const confirms = !target.synchronous || leader?.server.commits.names !== '';

@@ -1,15 +1,15 @@
 /** What befalls a data directory: it is never finished, lost, or exchanged for another cluster's (rules S7, S8). */
 
-import type { Node } from '../node.ts';
+import type { SimNode } from '../node.ts';
 import type { Fault } from '../schedule.ts';
 import { ask, type FaultTarget, type Undo } from './target.ts';
 
 /** With the last copy the cluster is gone, and an operator has to bring it back from his backup. */
-function isSpare({ nodes }: FaultTarget, { disk: own }: Node): boolean {
+function isSpare({ nodes }: FaultTarget, { disk: own }: SimNode): boolean {
   return nodes.some(({ disk }) => disk !== own && disk.kind === 'cluster' && disk.broken === null);
 }
 
-export function loseDisk(target: FaultTarget, node: Node): Undo {
+export function loseDisk(target: FaultTarget, node: SimNode): Undo {
   node.crash();
   if (isSpare(target, node)) {
     target.diskLost(node);
@@ -19,7 +19,7 @@ export function loseDisk(target: FaultTarget, node: Node): Undo {
 }
 
 /** It is moved away below a server, which goes on with its open files. The state directory stays. */
-export function loseDirectory(target: FaultTarget, node: Node): undefined {
+export function loseDirectory(target: FaultTarget, node: SimNode): undefined {
   const { disk, server } = node;
   if (!server.alive) return;
   disk.unlinked = () => {
@@ -33,7 +33,7 @@ export function loseDirectory(target: FaultTarget, node: Node): undefined {
 const ANOTHER_SYSTEM = '6000000000000000000';
 
 /** The machine comes up with the volume of another cluster, and later with its own again. */
-export function mountAnother(_target: FaultTarget, node: Node): Undo {
+export function mountAnother(_target: FaultTarget, node: SimNode): Undo {
   const { disk } = node;
   node.crash();
   if (disk.kind !== 'cluster' || disk.marker !== null || disk.ofAnotherCluster)
@@ -55,7 +55,7 @@ const BOOTSTRAP_MS = 100;
 const AWAY_MS = 2000;
 
 /** The server, the daemon or the machine ends while the cluster is made. */
-export function breakBootstrap(target: FaultTarget, _node: Node, { amount }: Fault): Undo {
+export function breakBootstrap(target: FaultTarget, _node: SimNode, { amount }: Fault): Undo {
   return target.trap('starting', ((amount * 10) % 1) * BOOTSTRAP_MS, (node) => {
     if (amount < 0.3) node.server.killPostmaster(0);
     else if (amount < 0.7) node.killDaemon();
@@ -68,7 +68,11 @@ export function breakBootstrap(target: FaultTarget, _node: Node, { amount }: Fau
 }
 
 /** A standby is copied anew, and meanwhile the leader's machine loses its power. */
-export function fellSource(target: FaultTarget, node: Node, { amount }: Fault): Undo | undefined {
+export function fellSource(
+  target: FaultTarget,
+  node: SimNode,
+  { amount }: Fault,
+): Undo | undefined {
   const source = target.leader();
   const standby = [node, ...target.nodes].find((one) => one !== source);
   if (source === null || standby === undefined) return undefined;

@@ -1,6 +1,6 @@
 /** Carries the faults of a schedule out, and undoes them. */
 
-import type { Node } from '../node.ts';
+import type { SimNode } from '../node.ts';
 import type { Fault } from '../schedule.ts';
 import { SLOT_FAULTS } from '../slots/consumers.ts';
 import { STORE } from '../world.ts';
@@ -50,8 +50,8 @@ export function inflict(target: FaultTarget, fault: Fault): { undo: Undo; on: st
   return { undo, on: node.name };
 }
 
-function chosen({ nodes, leader, world }: FaultTarget, { who, amount }: Fault): Node {
-  const first = nodes[0] as Node;
+function chosen({ nodes, leader, world }: FaultTarget, { who, amount }: Fault): SimNode {
+  const first = nodes[0] as SimNode;
   const leads = leader();
   if (who === 'leader') return leads ?? world.random('who').pick(nodes);
   if (who !== 'standby') return nodes.find(({ name }) => name === who) ?? first;
@@ -59,7 +59,7 @@ function chosen({ nodes, leader, world }: FaultTarget, { who, amount }: Fault): 
   return others[Math.floor(amount * others.length)] ?? first;
 }
 
-type Apply = (target: FaultTarget, node: Node, fault: Fault) => Undo | undefined;
+type Apply = (target: FaultTarget, node: SimNode, fault: Fault) => Undo | undefined;
 
 const APPLY: Readonly<Record<Fault['kind'], Apply>> = {
   ...SLOT_FAULTS,
@@ -231,7 +231,7 @@ const APPLY: Readonly<Record<Fault['kind'], Apply>> = {
   },
   'delete at election': deleteAtElection,
   'no room at promotion': (target) => {
-    let full: Node | null = null;
+    let full: SimNode | null = null;
     const cancel = target.trap('elected', 0, (node) => {
       full = node;
       node.disk.full = true;
@@ -312,11 +312,11 @@ const APPLY: Readonly<Record<Fault['kind'], Apply>> = {
 };
 
 /** By the clock of that node's daemons. */
-function isoIn({ daemon }: Node, ms: number): string {
+function isoIn({ daemon }: SimNode, ms: number): string {
   return new Date((daemon?.clock.wall().getTime() ?? 0) + ms).toISOString();
 }
 
-function isolate(target: FaultTarget, { name }: Node): Undo {
+function isolate(target: FaultTarget, { name }: SimNode): Undo {
   return cut(target, [
     ...both(name, STORE),
     ...target.nodes.flatMap((other) => (other.name === name ? [] : both(name, other.name))),
@@ -324,7 +324,7 @@ function isolate(target: FaultTarget, { name }: Node): Undo {
 }
 
 /** First the store cannot be reached, then nobody. */
-function cutInTurn(target: FaultTarget, node: Node, { forMs, amount }: Fault): Undo {
+function cutInTurn(target: FaultTarget, node: SimNode, { forMs, amount }: Fault): Undo {
   const first = cut(target, both(node.name, STORE));
   let then: Undo = () => undefined;
   const cancel = target.world.scheduler.after(forMs * amount, () => {
@@ -341,7 +341,7 @@ function cutInTurn(target: FaultTarget, node: Node, { forMs, amount }: Fault): U
  * As short as it may be, or back to what the other times need. Often the leader loses the store in the moment
  * in which its key moves to the new lease.
  */
-function changeTtl(target: FaultTarget, _node: Node, { amount }: Fault): Undo | undefined {
+function changeTtl(target: FaultTarget, _node: SimNode, { amount }: Fault): Undo | undefined {
   const { ttl, loop_wait, retry_timeout } = target.config();
   const longer = Math.max(LEAST_TTL + 1, Number(loop_wait) + 2 * Number(retry_timeout));
   const changed = Number(ttl) > LEAST_TTL ? LEAST_TTL : longer;
@@ -358,7 +358,7 @@ function changeTtl(target: FaultTarget, _node: Node, { amount }: Fault): Undo | 
 }
 
 /** Maintenance mode ends, and the leader loses the store before it could renew. */
-function pauseThenCut(target: FaultTarget, { name }: Node, { forMs, amount }: Fault): Undo {
+function pauseThenCut(target: FaultTarget, { name }: SimNode, { forMs, amount }: Fault): Undo {
   const { scheduler } = target.world;
   const put = (pause: true | undefined): void =>
     target.put('config', JSON.stringify({ ...target.config(), pause }));
@@ -384,7 +384,7 @@ function pauseThenCut(target: FaultTarget, { name }: Node, { forMs, amount }: Fa
  */
 function deposedMember(
   target: FaultTarget,
-  { name }: Node,
+  { name }: SimNode,
   { forMs, amount }: Fault,
 ): Undo | undefined {
   const { store, weather, scheduler } = target.world;

@@ -3,7 +3,7 @@
  * Some last until the agent has done something about it:
  * a leader that never does is not well in the end.
  */
-import type { Node } from '../node.ts';
+import type { SimNode } from '../node.ts';
 import type { Timing } from '../schedule.ts';
 import type { StoreTruth } from '../store-truth.ts';
 import { neverLeads } from '../tags.ts';
@@ -24,10 +24,10 @@ const CHANGE_MS: Readonly<Record<HangKind, number>> = { server: 0, postmaster: 0
 const NOTICE_MS: Readonly<Record<HangKind, number>> = { server: 0, postmaster: 4000, disk: 5000 };
 
 interface Hang {
-  readonly node: Node;
+  readonly node: SimNode;
   readonly kind: HangKind;
   /** The daemon that had heard the server before, and which server that was; null: it had no time to. */
-  readonly daemon: Node['daemon'];
+  readonly daemon: SimNode['daemon'];
   readonly generation: number;
   /** Not before the agent has done something, if it is its turn. */
   readonly forGood: boolean;
@@ -40,7 +40,7 @@ interface Hang {
 
 export interface HangsOptions {
   readonly world: World;
-  readonly nodes: readonly Node[];
+  readonly nodes: readonly SimNode[];
   readonly truth: StoreTruth;
   readonly timing: Timing;
   readonly synchronous: boolean;
@@ -62,7 +62,7 @@ export class Hangs {
   }
 
   /** The returned function is the end of the fault. */
-  begin(node: Node, kind: HangKind, lasting: boolean, writesOnly: boolean): () => void {
+  begin(node: SimNode, kind: HangKind, lasting: boolean, writesOnly: boolean): () => void {
     const { server, disk } = node;
     if (!node.up || server.deaf || disk.hangs !== null) return () => undefined;
     if (kind !== 'disk' && !server.alive) return () => undefined;
@@ -153,7 +153,7 @@ export class Hangs {
    * A daemon cannot know that a hung server ever answered if it started later, or was frozen all along. See
    * test/sim/found/hang-beside-a-stopped-daemon.json.
    */
-  #hasHeard({ daemon, server, thawedAt }: Node): boolean {
+  #hasHeard({ daemon, server, thawedAt }: SimNode): boolean {
     if (daemon === null) return false;
     const { world, timing } = this.#options;
     const { startedAt, resumedAt, stoppedAt, runs } = daemon.process;
@@ -161,15 +161,15 @@ export class Hangs {
     return (runs ? world.scheduler.now : stoppedAt) - latest > 2000 * timing.loop_wait;
   }
 
-  #leads(node: Node): boolean {
+  #leads(node: SimNode): boolean {
     return this.#options.truth.leader === node.name && node.server.serves && !node.frozen;
   }
 
   /** Another member can lead, by what it has published for a while: only then a disk is given up. */
-  #another(leader: Node): boolean {
+  #another(leader: SimNode): boolean {
     const { nodes, truth, timing, world, synchronous } = this.#options;
     const settled = world.scheduler.now - 2000 * timing.loop_wait;
-    const ready = ({ name, up, frozen, daemon, server, disk }: Node): boolean =>
+    const ready = ({ name, up, frozen, daemon, server, disk }: SimNode): boolean =>
       up &&
       disk.hangs === null &&
       !disk.full &&

@@ -1,6 +1,6 @@
 /** What keeps a member from leading while its daemon is well. */
 
-import type { Node } from '../node.ts';
+import type { SimNode } from '../node.ts';
 import type { Fault } from '../schedule.ts';
 import type { FaultTarget, Undo } from './target.ts';
 
@@ -8,11 +8,15 @@ import type { FaultTarget, Undo } from './target.ts';
 const SCRIPT_SHARE = 0.4;
 
 /** `pre_promote` of the next winner takes its time, and mostly says no. A leader that is hit goes down first, for a race. */
-export function hinderPromotion(target: FaultTarget, node: Node, { amount, forMs }: Fault): Undo {
+export function hinderPromotion(
+  target: FaultTarget,
+  node: SimNode,
+  { amount, forMs }: Fault,
+): Undo {
   const crashes = node === target.leader();
   if (crashes) node.crash();
   const takesMs = ((amount * 10) % 1) ** 3 * forMs * SCRIPT_SHARE;
-  let hindered: Node | null = null;
+  let hindered: SimNode | null = null;
   const cancel = target.trap('elected', 0, (winner) => {
     hindered = winner;
     winner.prePromote.does = { takesMs, allows: amount >= 0.7 };
@@ -31,8 +35,8 @@ const FAILING_STEPS = [
 ] as const;
 
 /** Every promotion of the next winner exits or hangs, or it cannot set `synchronous_standby_names` or its slots. */
-export function failStep(target: FaultTarget, _node: Node, { amount }: Fault): Undo {
-  let hindered: Node | null = null;
+export function failStep(target: FaultTarget, _node: SimNode, { amount }: Fault): Undo {
+  let hindered: SimNode | null = null;
   const cancel = target.trap('elected', 0, (winner) => {
     hindered = winner;
     winner.server.failingStep = FAILING_STEPS.find(([below]) => amount < below)?.[1] ?? 'slots';
@@ -43,7 +47,7 @@ export function failStep(target: FaultTarget, _node: Node, { amount }: Fault): U
   };
 }
 
-export function failWatchdog(_target: FaultTarget, { watchdog }: Node): Undo | undefined {
+export function failWatchdog(_target: FaultTarget, { watchdog }: SimNode): Undo | undefined {
   if (watchdog === null) return undefined;
   watchdog.fails = true;
   return () => {
@@ -52,7 +56,7 @@ export function failWatchdog(_target: FaultTarget, { watchdog }: Node): Undo | u
 }
 
 /** Nothing is left to end a primary but the hardware: the guard is killed, the daemon mostly stands still. */
-export function leaveToWatchdog(_target: FaultTarget, node: Node, { amount }: Fault): Undo {
+export function leaveToWatchdog(_target: FaultTarget, node: SimNode, { amount }: Fault): Undo {
   const process = node.daemon?.process;
   if (process !== undefined && amount < 0.7) {
     process.stop('signal');
@@ -92,6 +96,6 @@ export function hangUnheard(target: FaultTarget): Undo | undefined {
   return look;
 }
 
-function isHeir({ server, tags }: Node): boolean {
+function isHeir({ server, tags }: SimNode): boolean {
   return server.replication.streaming && Object.keys(tags).length === 0;
 }

@@ -1,5 +1,5 @@
 /** New logins fail while the open sessions go on: on all members for one cause, or on one for damage of its own. */
-import type { Node } from '../node.ts';
+import type { SimNode } from '../node.ts';
 import type { CatalogChange } from '../postgres/logins.ts';
 import type { WalRecord } from '../postgres/wal.ts';
 import type { Fault } from '../schedule.ts';
@@ -12,7 +12,7 @@ const REPAIRED_MS = 20_000;
 /** The catalog is broken on the primary, and repaired there. With some, the standbys run an earlier release meanwhile. */
 export function breakAllLogins(
   target: FaultTarget,
-  _node: Node,
+  _node: SimNode,
   { amount }: Fault,
 ): Undo | undefined {
   const { nodes, world } = target;
@@ -37,7 +37,7 @@ export function breakAllLogins(
 }
 
 /** A restart brings back the shared memory, and only the operator a file. */
-export function breakLogins({ nodes }: FaultTarget, { server }: Node, { amount }: Fault): Undo {
+export function breakLogins({ nodes }: FaultTarget, { server }: SimNode, { amount }: Fault): Undo {
   for (const node of nodes) node.server.logins.watched = true;
   if (amount % 0.2 < 0.1) {
     server.logins.lostSharedMemory = server.generation;

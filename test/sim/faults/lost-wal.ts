@@ -1,6 +1,6 @@
 /** A member loses WAL that it has flushed: the end of it, or all that came after a snapshot of its disk (rule S14). */
 
-import type { Node } from '../node.ts';
+import type { SimNode } from '../node.ts';
 import type { Disk } from '../postgres/disk.ts';
 import { Wal } from '../postgres/wal.ts';
 import type { Fault } from '../schedule.ts';
@@ -18,7 +18,7 @@ const OUTAGES = [
 /** The most WAL that is lost, as the time in which it was written, ms. */
 const LOST_MS = 8000;
 
-export function loseEndOfWal(target: FaultTarget, node: Node, { amount }: Fault): Undo {
+export function loseEndOfWal(target: FaultTarget, node: SimNode, { amount }: Fault): Undo {
   const { disk } = node;
   return strike(target, node, amount, () => {
     const from = target.world.scheduler.now - ((amount * 100) % 1) * LOST_MS - 500;
@@ -46,7 +46,11 @@ function cutAt(disk: Disk, records: number): void {
 }
 
 /** The snapshot is taken now, and put back in the middle of the fault. */
-export function restoreSnapshot(target: FaultTarget, node: Node, { amount, forMs }: Fault): Undo {
+export function restoreSnapshot(
+  target: FaultTarget,
+  node: SimNode,
+  { amount, forMs }: Fault,
+): Undo {
   const { disk, server } = node;
   if (!isWhole(disk)) return () => undefined;
   server.replication.advance();
@@ -98,7 +102,7 @@ export function isWhole(disk: Disk): boolean {
 /** Machines that lost their power together come back in any order, within a third of a ttl. */
 function strike(
   target: FaultTarget,
-  node: Node,
+  node: SimNode,
   amount: number,
   damage: (isOff: boolean) => void,
 ): Undo {

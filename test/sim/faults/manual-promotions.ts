@@ -1,6 +1,6 @@
 /** A timeline that nobody was elected for, and two races with a member on it (field D44, D51). */
 
-import type { Node } from '../node.ts';
+import type { SimNode } from '../node.ts';
 import type { Fault } from '../schedule.ts';
 import { both, cut, type FaultTarget, type Undo } from './target.ts';
 
@@ -11,7 +11,7 @@ const WINNER_MS = 200;
  * A standby that has lost sight of its leader is promoted by hand, and its daemon stops it. The leader writes on and falls,
  * and so does whoever is elected next. Once in a run: the checks know of one such timeline.
  */
-export function promoteByHand(target: FaultTarget, node: Node, fault: Fault): Undo | undefined {
+export function promoteByHand(target: FaultTarget, node: SimNode, fault: Fault): Undo | undefined {
   const { world, nodes } = target;
   const leader = target.leader();
   if (leader === null || leader === node || node.server.state !== 'standby') return undefined;

@@ -1,6 +1,6 @@
 /** What operators seldom do: change the synchronous mode while the cluster runs, delete keys by hand. */
 
-import type { Node } from '../node.ts';
+import type { SimNode } from '../node.ts';
 import { deletedKey, type Fault } from '../schedule.ts';
 import { both, cut, type FaultTarget, type Undo } from './target.ts';
 
@@ -11,7 +11,11 @@ const WATCH_MS = 200;
 const MODES = ['off', 'on', 'quorum'] as const;
 
 /** To any other of the modes, node counts and strict or not; half of those that were synchronous stay changed. */
-export function changeSynchronousMode(target: FaultTarget, _node: Node, { amount }: Fault): Undo {
+export function changeSynchronousMode(
+  target: FaultTarget,
+  _node: SimNode,
+  { amount }: Fault,
+): Undo {
   const { synchronous_mode, synchronous_mode_strict, synchronous_node_count } = target.config();
   const before = { synchronous_mode, synchronous_mode_strict, synchronous_node_count };
   const pick = Math.floor(amount * 1000);
@@ -32,7 +36,7 @@ export function changeSynchronousMode(target: FaultTarget, _node: Node, { amount
 }
 
 /** By hand, with etcdctl; of the members that of the node which is hit. */
-export function deleteOneKey(target: FaultTarget, { name }: Node, fault: Fault): undefined {
+export function deleteOneKey(target: FaultTarget, { name }: SimNode, fault: Fault): undefined {
   const wanted = deletedKey(fault);
   target.deleteKeys((key) => key === (wanted === 'members/' ? wanted + name : wanted));
 }
@@ -40,7 +44,7 @@ export function deleteOneKey(target: FaultTarget, { name }: Node, fault: Fault):
 const MOMENTS = ['elected', 'promoting', 'shut down'] as const;
 
 /** All keys of the cluster, at once or at the next moment that matters; leases and members live on. */
-export function wipe(target: FaultTarget, _node: Node, { amount }: Fault): Undo | undefined {
+export function wipe(target: FaultTarget, _node: SimNode, { amount }: Fault): Undo | undefined {
   const deleteAll = (): void => target.deleteKeys(() => true);
   const moment = MOMENTS[Math.floor(amount * 2 * MOMENTS.length)];
   if (moment !== undefined) return target.trap(moment, (amount * 100) % 40, deleteAll);
@@ -49,7 +53,7 @@ export function wipe(target: FaultTarget, _node: Node, { amount }: Fault): Undo 
 }
 
 /** The leader loses its standbys, and clients do not wait; half of the time it is lost itself before that ends. */
-export function cancelWaits(target: FaultTarget, node: Node, { forMs, amount }: Fault): Undo {
+export function cancelWaits(target: FaultTarget, node: SimNode, { forMs, amount }: Fault): Undo {
   const { scheduler } = target.world;
   const leader = target.leader() ?? node;
   const others = target.nodes.filter((one) => one !== leader);
@@ -81,7 +85,11 @@ const STEP_MS = 3000;
  * The cluster is paused, the leader's daemon is stopped, and the cluster is resumed without it. Half of the time the
  * other daemons are restarted after its keys have gone, so that they know nothing of the pause.
  */
-export function stopDaemonInPause(target: FaultTarget, node: Node, { forMs, amount }: Fault): Undo {
+export function stopDaemonInPause(
+  target: FaultTarget,
+  node: SimNode,
+  { forMs, amount }: Fault,
+): Undo {
   const { scheduler } = target.world;
   const leader = target.leader() ?? node;
   const put = (pause: true | undefined): void => {
@@ -116,7 +124,7 @@ const DOWN_LOOKS = 400;
  * The daemon is stopped, and PostgreSQL started without it, as by its own service after a reboot: whoever was demoted or
  * stopped in order comes up as a standby (S8). Later the daemon finds that server.
  */
-export function startByHand({ world, leader }: FaultTarget, node: Node, { kind }: Fault): Undo {
+export function startByHand({ world, leader }: FaultTarget, node: SimNode, { kind }: Fault): Undo {
   const { scheduler } = world;
   const { server, disk, kills } = node;
   let looks = DOWN_LOOKS;

@@ -4,7 +4,7 @@
  * `test/store/reset/backup.real.test.ts`.
  */
 import type { Backup, MemoryStore } from '../../store/memory.ts';
-import type { Node } from '../node.ts';
+import type { SimNode } from '../node.ts';
 import type { Fault } from '../schedule.ts';
 import type { Scheduler } from '../scheduler.ts';
 import type { FaultTarget, Undo } from './target.ts';
@@ -37,7 +37,7 @@ export class Backups {
 }
 
 /** Half of the time to the same cluster id, half of the time with a higher revision than any that was seen. */
-export function restore(target: FaultTarget, _node: Node, { amount }: Fault): Undo | undefined {
+export function restore(target: FaultTarget, _node: SimNode, { amount }: Fault): Undo | undefined {
   const { store, weather, witness } = target.world;
   // More often young than old: an operator takes the last good one.
   const backup = target.backups.pick((amount * 100) % 1 < 0.5 ? (amount * 10) % 1 : 0);
@@ -59,7 +59,7 @@ export function restore(target: FaultTarget, _node: Node, { amount }: Fault): Un
 }
 
 /** Empty; where it is begun with the same flags it has the same cluster id. */
-export function replace(target: FaultTarget, _node: Node, { amount }: Fault): Undo | undefined {
+export function replace(target: FaultTarget, _node: SimNode, { amount }: Fault): Undo | undefined {
   const { store, weather } = target.world;
   if (weather.outage) return undefined;
   weather.outage = true;

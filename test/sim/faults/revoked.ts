@@ -3,14 +3,14 @@
  * holders have renewed them with its successor meanwhile (etcd issue 15247, up to 3.4.28 and 3.5.10).
  */
 
-import type { Node } from '../node.ts';
+import type { SimNode } from '../node.ts';
 import type { Fault } from '../schedule.ts';
 import type { FaultTarget, Undo } from './target.ts';
 
 /** Each is revoked by a proposal of its own, ms. */
 const WITHIN_MS = 30;
 
-export function revokeLeases({ world, revoke }: FaultTarget, _node: Node, fault: Fault): Undo {
+export function revokeLeases({ world, revoke }: FaultTarget, _node: SimNode, fault: Fault): Undo {
   const { store, scheduler } = world;
   store.changeLeader();
   store.breakWatches('watch: the store has a new leader');

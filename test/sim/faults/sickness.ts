@@ -2,14 +2,14 @@
 import type { Expectation } from '../checks/sickness.ts';
 import type { SicknessKind } from '../fault-kinds.ts';
 import type { LinkSickness } from '../network.ts';
-import type { Node } from '../node.ts';
+import type { SimNode } from '../node.ts';
 import { FAST, type Speed } from '../postgres/pace.ts';
 import type { Fault } from '../schedule.ts';
 import { STORE } from '../world.ts';
 import { both, cut, type FaultTarget, type Undo } from './target.ts';
 
 type Links = readonly (readonly [string, string])[];
-type Apply = (target: FaultTarget, node: Node, fault: Fault) => Undo | undefined;
+type Apply = (target: FaultTarget, node: SimNode, fault: Fault) => Undo | undefined;
 
 /** A shutdown or a promotion makes about this many flushes for each ms that it takes on a fast disk. */
 const FLUSHES_PER_MS = 0.1;
@@ -59,7 +59,7 @@ export const SICKNESSES: Readonly<Record<SicknessKind, Apply>> = {
 
 function expecting(
   expectation: Expectation,
-  begin: (target: FaultTarget, node: Node, fault: Fault) => Undo,
+  begin: (target: FaultTarget, node: SimNode, fault: Fault) => Undo,
 ): Apply {
   return (target, node, fault) => {
     const end = target.sicknesses?.begin(expectation, node, fault.kind);
@@ -73,7 +73,7 @@ function all(undos: readonly Undo[]): Undo {
   };
 }
 
-function linksOf({ nodes }: FaultTarget, { name }: Node): Links {
+function linksOf({ nodes }: FaultTarget, { name }: SimNode): Links {
   return nodes.flatMap((other) => (other.name === name ? [] : both(name, other.name)));
 }
 
@@ -86,7 +86,7 @@ function sicken({ world, nodes }: FaultTarget, links: Links, sickness: LinkSickn
   return () => set(null);
 }
 
-function slow(nodes: readonly Node[], speedOf: (node: Node) => Speed): Undo {
+function slow(nodes: readonly SimNode[], speedOf: (node: SimNode) => Speed): Undo {
   for (const node of nodes) {
     node.server.pace.speed = () => speedOf(node);
     const { flushMs, busy } = speedOf(node);
@@ -101,7 +101,7 @@ function slow(nodes: readonly Node[], speedOf: (node: Node) => Speed): Undo {
 }
 
 /** The link between the leader and its first synchronous standby. */
-function flap(target: FaultTarget, _node: Node, { amount }: Fault): Undo {
+function flap(target: FaultTarget, _node: SimNode, { amount }: Fault): Undo {
   const leader = target.leader();
   const [standby] = target.sicknesses?.standbys ?? [];
   const links = leader && standby ? both(leader.name, standby) : [];

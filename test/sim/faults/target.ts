@@ -2,7 +2,7 @@
 import type { NewLocalRequest } from '../../../src/ha/requests.ts';
 import type { LostWal } from '../checks/lost-wal.ts';
 import type { Sicknesses } from '../checks/sickness.ts';
-import type { Node } from '../node.ts';
+import type { SimNode } from '../node.ts';
 import type { Consumers } from '../slots/consumers.ts';
 import type { TrapEvent, World } from '../world.ts';
 import type { Hangs } from './hangs.ts';
@@ -10,10 +10,10 @@ import type { Backups } from './restores.ts';
 
 export interface FaultTarget {
   readonly world: World;
-  readonly nodes: readonly Node[];
+  readonly nodes: readonly SimNode[];
   readonly synchronous: boolean;
   /** Who leads by the store at present. */
-  leader(): Node | null;
+  leader(): SimNode | null;
   /** Writes to the store as an operator with etcdctl. */
   put(key: 'failover' | 'config', value: string): void;
   deleteLeaderKey(): void;
@@ -27,7 +27,7 @@ export interface FaultTarget {
   /** `/config` as it stands. */
   config(): Readonly<Record<string, unknown>>;
   /** Calls back once, a moment after this next happens anywhere. */
-  trap(event: TrapEvent, afterMs: number, call: (node: Node) => void): () => void;
+  trap(event: TrapEvent, afterMs: number, call: (node: SimNode) => void): () => void;
   readonly hangs: Hangs;
   /** Absent without `Modes.slots`. */
   readonly consumers?: Consumers | undefined;
@@ -36,13 +36,13 @@ export interface FaultTarget {
   /** Absent in a standby cluster. */
   readonly sicknesses?: Sicknesses;
   /** A data directory was destroyed on purpose. */
-  diskLost(node: Node): void;
+  diskLost(node: SimNode): void;
 }
 
 export type Undo = () => void;
 
 /** Over the REST API; whoever asked waits as long as the fault lasts. */
-export function ask({ daemon }: Node, request: NewLocalRequest): Undo {
+export function ask({ daemon }: SimNode, request: NewLocalRequest): Undo {
   const patience = new AbortController();
   const { signal } = patience;
   daemon?.process.deliver(() => void daemon.runtime.requests.submit(request, signal));

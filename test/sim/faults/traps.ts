@@ -1,6 +1,6 @@
 /** Faults that lie in wait for a moment that matters. */
 
-import type { Node } from '../node.ts';
+import type { SimNode } from '../node.ts';
 import type { Fault } from '../schedule.ts';
 import { STORE, type TrapEvent } from '../world.ts';
 import { both, cut, type FaultTarget, type Undo } from './target.ts';
@@ -11,7 +11,7 @@ const STARVED_STEPS = 30;
 
 /** The daemon is stopped at a moment that matters. */
 export function pauseAt(target: FaultTarget, event: TrapEvent, afterMs: number): Undo {
-  let stopped: Node['daemon'] = null;
+  let stopped: SimNode['daemon'] = null;
   const cancel = target.trap(event, afterMs, ({ daemon }) => {
     stopped = daemon;
     daemon?.process.stop('trap');
@@ -23,8 +23,8 @@ export function pauseAt(target: FaultTarget, event: TrapEvent, afterMs: number):
 }
 
 /** Stopped before it starts or promotes what it may; afterwards it gets on by single steps for a while. */
-export function starve(target: FaultTarget, _node: Node, { amount }: Fault): Undo {
-  let starved: Node['daemon'] = null;
+export function starve(target: FaultTarget, _node: SimNode, { amount }: Fault): Undo {
+  let starved: SimNode['daemon'] = null;
   const { scheduler } = target.world;
   const cancel = target.trap('permitted', amount * 3, ({ daemon }) => {
     starved = daemon;
@@ -47,7 +47,7 @@ export function starve(target: FaultTarget, _node: Node, { amount }: Fault): Und
  * The leader key goes before anybody but the winner has seen who won it: the others stand still till then.
  * A leader that is hit goes down first, for a race; half of the winners lose the store, and lead on.
  */
-export function deleteAtElection(target: FaultTarget, node: Node, { amount }: Fault): Undo {
+export function deleteAtElection(target: FaultTarget, node: SimNode, { amount }: Fault): Undo {
   const { scheduler } = target.world;
   const crashes = node === target.leader();
   if (crashes) node.crash();
@@ -76,7 +76,7 @@ export function deleteAtElection(target: FaultTarget, node: Node, { amount }: Fa
  * Two leaders fall. The first has gone on without its standbys for a while, and is back when the next one falls, soon
  * after its promotion: what it has is on the older timeline, and may reach further.
  */
-export function fallInTurn(target: FaultTarget, first: Node, { forMs, amount }: Fault): Undo {
+export function fallInTurn(target: FaultTarget, first: SimNode, { forMs, amount }: Fault): Undo {
   const others = target.nodes.filter((node) => node !== first);
   const links = others.flatMap(({ name }) => both(first.name, name));
   let heal: Undo | null = cut(target, links);
@@ -84,7 +84,7 @@ export function fallInTurn(target: FaultTarget, first: Node, { forMs, amount }: 
     heal?.();
     heal = null;
   };
-  let next: Node | null = null;
+  let next: SimNode | null = null;
   let cancelNext: Undo = () => undefined;
   const cancel = target.world.scheduler.after(forMs * (0.3 + amount * 0.2), () => {
     target.world.scheduler.entered = true;
@@ -109,7 +109,11 @@ export function fallInTurn(target: FaultTarget, first: Node, { forMs, amount }: 
  * In failsafe mode the leader goes on without the store until its key has gone. Then it loses the others, whose daemons or
  * machines all begin anew: nothing but their disks knows what they have promised.
  */
-export function restartPromisers(target: FaultTarget, node: Node, { forMs, amount }: Fault): Undo {
+export function restartPromisers(
+  target: FaultTarget,
+  node: SimNode,
+  { forMs, amount }: Fault,
+): Undo {
   const leader = target.leader() ?? node;
   const others = target.nodes.filter((one) => one !== leader);
   const heals = [cut(target, both(leader.name, STORE))];

@@ -1,10 +1,10 @@
 /** The stories of scenarios.ts with real PostgreSQL. */
-import { cachedInitdb, Lab, settings, until } from '../../postgres/lab.ts';
+import { cachedInitdb, PostgresLab, settings, until } from '../../postgres/lab.ts';
 import { describeReplay } from './replay.ts';
 import { describeFidelity, type Rig, type Subject } from './scenarios.ts';
 
 class RealRig implements Rig {
-  readonly #lab = new Lab();
+  readonly #lab = new PostgresLab();
 
   async node(name: string): Promise<Subject> {
     const lab = this.#lab;

@@ -6,7 +6,7 @@ import { Hangs } from '../faults/hangs.ts';
 import { Backups } from '../faults/restores.ts';
 import type { FaultTarget } from '../faults/target.ts';
 import { type EmptyWorld, storeClock } from '../making.ts';
-import { Node } from '../node.ts';
+import { SimNode } from '../node.ts';
 import type { Schedule } from '../schedule.ts';
 import { StoreWeather } from '../store-client.ts';
 import { StoreTruth } from '../store-truth.ts';
@@ -16,7 +16,7 @@ type Config = Readonly<Record<string, unknown>>;
 
 export class Site implements FaultTarget {
   readonly world: World;
-  readonly nodes: readonly Node[];
+  readonly nodes: readonly SimNode[];
   readonly truth: StoreTruth;
   readonly synchronous = true;
   readonly backups = new Backups();
@@ -46,7 +46,7 @@ export class Site implements FaultTarget {
         slots: { other_site: { type: 'physical' } },
         ...dcs,
       };
-      return new Node(world, name, {
+      return new SimNode(world, name, {
         config: { ...base, bootstrapDynamic },
         clockRate: 1,
         narrow: schedule.narrow.includes(name),
@@ -65,7 +65,7 @@ export class Site implements FaultTarget {
     });
   }
 
-  readonly leader = (): Node | null =>
+  readonly leader = (): SimNode | null =>
     this.nodes.find(({ name }) => name === this.truth.leader) ?? null;
 
   /** What members go by, also while `/config` is missing. */
@@ -112,7 +112,7 @@ export class Site implements FaultTarget {
     return () => undefined;
   }
 
-  diskLost({ name }: Node): void {
+  diskLost({ name }: SimNode): void {
     this.world.witness.note(name, 'its data directory is lost');
   }
 }

@@ -6,7 +6,7 @@ import { ManualClock } from '../../store/manual-clock.ts';
 import { MemoryStore } from '../../store/memory.ts';
 import { Losses } from '../checks/losses.ts';
 import { SynchronousPromises } from '../checks/synchronous.ts';
-import type { Node } from '../node.ts';
+import type { SimNode } from '../node.ts';
 import { Wal } from '../postgres/wal.ts';
 import { Requests } from '../requests.ts';
 import type { Modes } from '../schedule.ts';
@@ -47,7 +47,7 @@ function elect(
     disk: { wal: wal.copy(), hangs: null, full: false, roomSince: 0 },
     patroni: null,
     daemon: { process: { runs: true, startedAt: 0, resumedAt: 0 } },
-  })) as unknown as readonly [Node, Node];
+  })) as unknown as readonly [SimNode, SimNode];
   const last = wal.append(1, 100, 2, 2000);
   const truth = {
     vacancy: {
@@ -156,7 +156,7 @@ function forgotten(change: { connected?: boolean; member?: boolean }): readonly 
     disk: { wal: wal.copy(), broken: null },
     patroni: null,
     daemon: { process: { runs: true, startedAt: 0, resumedAt: 0 } },
-  })) as unknown as readonly [Node, Node];
+  })) as unknown as readonly [SimNode, SimNode];
   const last = wal.append(1, 100, 2, 2000);
   nodes[1].disk.wal.records.push(last);
   const truth = {

@@ -1,7 +1,7 @@
 /** Tags that schedules draw, and what they mean for who streams from whom. */
 import { describe, expect, it } from 'vitest';
 import { sourceOf, Tagged } from '../checks/tags.ts';
-import type { Node } from '../node.ts';
+import type { SimNode } from '../node.ts';
 import { generate, nodeNames, type Schedule } from '../schedule.ts';
 import type { StoreTruth, SyncTruth } from '../store-truth.ts';
 import { type MemberTags, neverLeads } from '../tags.ts';
@@ -63,8 +63,8 @@ describe('whom a member streams from', () => {
     ['a ring of others', { n2: { replicatefrom: 'n3' }, n3: { replicatefrom: 'n3' } }, 'n3'],
     ['nobody', { n2: { replicatefrom: 'n3', nostream: true } }, null],
   ])('%s', (_what, tags, expected) => {
-    const nodes = ['n1', 'n2', 'n3'].map((name) => ({ name, tags: tags[name] ?? {} }) as Node);
-    const [leader, node] = nodes as [Node, Node];
+    const nodes = ['n1', 'n2', 'n3'].map((name) => ({ name, tags: tags[name] ?? {} }) as SimNode);
+    const [leader, node] = nodes as [SimNode, SimNode];
     expect(sourceOf(node, leader, nodes)?.name ?? null).toBe(expected);
   });
 });
@@ -82,7 +82,7 @@ describe('a member tagged nosync in the first /sync of a store', () => {
       formerSync,
       onSync: () => undefined,
     } as unknown as StoreTruth;
-    const nodes = [{ name: 'n2', tags: { nosync: true }, taggedAt: 0 }] as unknown as Node[];
+    const nodes = [{ name: 'n2', tags: { nosync: true }, taggedAt: 0 }] as unknown as SimNode[];
     const network = { connectedFor: () => connected };
     const world = { scheduler: { now: 60_000 }, network } as unknown as World;
     const found: string[] = [];

@@ -31,7 +31,7 @@ export interface MachinesOptions extends Omit<ClusterOptions, 'nodes' | 'etcd' |
   readonly ownDisks?: boolean;
 }
 
-export class Machines {
+export class NamespaceMachines {
   readonly cluster: Cluster;
   readonly network: Network;
 
@@ -45,7 +45,7 @@ export class Machines {
    * Starts etcd and HAProxy, but no daemon. `options.dcs` is merged into the sample's settings. As in
    * the sample, every node lists the etcd members in the same order, e1 first.
    */
-  static async create(lab: Lab, options: MachinesOptions = {}): Promise<Machines> {
+  static async create(lab: Lab, options: MachinesOptions = {}): Promise<NamespaceMachines> {
     const { layout = THREE_MACHINES, ownDisks, dcs, ...others } = options;
     const network = await Network.create(layout);
     lab.onClose(() => network.close());
@@ -59,7 +59,7 @@ export class Machines {
       poolerHost: network.clientsAddress,
       dcs: sampleSettings(dcs),
     });
-    return new Machines(cluster, network);
+    return new NamespaceMachines(cluster, network);
   }
 
   /**

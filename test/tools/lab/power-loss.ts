@@ -1,11 +1,11 @@
 /** Run by machines.real.test.ts inside namespaces: cuts one machine's power and prints what a client sees. */
 import { once } from 'node:events';
 import { connect } from 'node:net';
-import { Machines } from '../../support/lab/machines.ts';
+import { NamespaceMachines } from '../../support/lab/machines.ts';
 import { runScript } from '../../support/lab/script.ts';
 
 await runScript(async (lab) => {
-  const machines = await Machines.create(lab, { haproxy: false });
+  const machines = await NamespaceMachines.create(lab, { haproxy: false });
   const { etcd } = machines.cluster;
   const node = machines.cluster.node('n1');
   const member = etcd.member(0);

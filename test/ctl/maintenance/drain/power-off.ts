@@ -1,7 +1,7 @@
 /** The tests that power-off.real.test.ts runs inside network namespaces. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Lab, type Node } from '../../../support/lab/index.ts';
-import { Machines } from '../../../support/lab/machines.ts';
+import { NamespaceMachines } from '../../../support/lab/machines.ts';
 import { Ctl, DEADLINE_MS, Load, rolesIn, tenurectl, until } from '../site.ts';
 
 export const LIMIT_MS = 900_000;
@@ -9,12 +9,12 @@ export const LIMIT_MS = 900_000;
 export function testDrainedMachines(): void {
   describe('three machines', { timeout: LIMIT_MS }, () => {
     let lab: Lab;
-    let machines: Machines;
+    let machines: NamespaceMachines;
     let load: Load | undefined;
 
     beforeAll(async () => {
       lab = Lab.open();
-      machines = await Machines.create(lab, { pgbouncer: true });
+      machines = await NamespaceMachines.create(lab, { pgbouncer: true });
       await machines.cluster.startDaemons();
       await machines.cluster.healthy(DEADLINE_MS);
     });

@@ -9,7 +9,7 @@ import type { FaultKind } from '../fault-kinds.ts';
 import { inflict } from '../faults/faults.ts';
 import { both, cut, type Undo } from '../faults/target.ts';
 import { EmptyWorld } from '../making.ts';
-import type { Node } from '../node.ts';
+import type { SimNode } from '../node.ts';
 import { witness } from '../playground.ts';
 import { PORT } from '../postgres/facts.ts';
 import type { WalRecord } from '../postgres/wal.ts';
@@ -46,10 +46,10 @@ const following = (names: readonly string[]): Record<string, unknown> => ({
   standby_cluster: { host: names.join(), port: PORT },
 });
 
-export class TwoSites {
+export class SimSites {
   readonly #schedule: Schedule;
   readonly #recording: boolean;
-  readonly #nodes: Node[] = [];
+  readonly #nodes: SimNode[] = [];
   readonly #world: EmptyWorld;
   readonly #remote: Site;
   readonly #standby: Site;
@@ -271,7 +271,7 @@ export class TwoSites {
   }
 }
 
-function isStandbyLeader({ daemon }: Node): boolean {
+function isStandbyLeader({ daemon }: SimNode): boolean {
   if (!daemon?.process.runs) return false;
   return check('/standby-leader', new URLSearchParams(), daemon.runtime.status.snapshot()) === 200;
 }
