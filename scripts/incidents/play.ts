@@ -70,6 +70,9 @@ export class Play {
     if (fault) await this.#until('a message', LATE_MS, () => this.#messages.length > 0);
     const firstAt = this.#messages[0]?.arrivedAt ?? performance.now();
     await pause(Math.max(lastsMs, WRITES_MS));
+    // A failover's message may come before the checks know what is still wrong, and only that gets an all-clear.
+    const hasFinding = (): boolean => this.#messages.some(({ finding }) => finding !== undefined);
+    if (fault) await this.#until('a message with a finding', FIRST_MESSAGE_MS, hasFinding);
     const status = await scene.status().catch(() => undefined);
     const told = new Set(this.#messages.flatMap(({ findings = [] }) => findings.map(keyOf)));
     const open = (status?.health?.findings ?? []).filter(
