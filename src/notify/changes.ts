@@ -25,9 +25,11 @@ const MILDER_MS = scaled(60_000);
 /** Whoever works on an incident needs to hear at once of a further error, but not of each warning that follows it. */
 const WIDER_MS = scaled(5 * 60_000);
 /** If the other members run, their message should come first, because they know whether writes work. */
-const ISOLATION_MS = scaled(14_000);
+const ISOLATION_MS = scaled(24_000);
 /** How long after its first finding an incident waits for the checks. With the time until a round, that is under a minute. */
 const CAUSE_MS = scaled(35_000);
+/** The same for a member that is down. The costly checks cannot examine it, so only the probes of its machine can add a cause. */
+const MEMBER_DOWN_MS = scaled(15_000);
 
 export interface Change {
   readonly key: string;
@@ -135,7 +137,8 @@ export function awaitsCause(
   if (content.findings?.some(({ id, severity }) => severity === 'error' && !SYMPTOMS.test(id)))
     return false;
   const ages = content.findings?.map(({ since }) => Math.abs(wallMs - Date.parse(since)));
-  return ages?.every((age) => age < CAUSE_MS) === true;
+  const isDown = content.findings?.some(({ id }) => id === 'failover.member-down');
+  return ages?.every((age) => age < (isDown ? MEMBER_DOWN_MS : CAUSE_MS)) === true;
 }
 
 export class ChangeTimer {

@@ -364,13 +364,14 @@ describe('one incident', () => {
 
   it('has one all-clear when both sides of a cut have reported it', async () => {
     site.cutOff = 'db3';
-    const down = now('down', { member: 'db3' });
+    site.confirming = true;
+    const down = now('down', { member: 'db3', id: 'failover.member-down' });
     site.ownFindings = { db1: [down], db2: [down], db3: [now('no primary', ERROR)] };
     await site.pass(90);
     site.cutOff = '';
     site.ownFindings = {};
     await site.pass(150);
-    expect(site.told).toEqual([`open ${ISOLATED}`, 'open db3: down', 'cleared db3: down']);
+    expect(site.told).toEqual(['open db3: down', `open ${ISOLATED}`, 'cleared db3: down']);
   });
 
   it('waits for a read of etcd on a member that reaches nobody', async () => {
