@@ -117,7 +117,8 @@ export class TakeoverWatches {
         reachesEtcdWell: () => this.#etcdTrial.passes(),
         onChange,
       });
-      const ownCpuWaitRatio = (): number | undefined => this.#options.postgres.pace?.()?.cpuWaitRatio;
+      const ownCpuWaitRatio = (): number | undefined =>
+        this.#options.postgres.pace?.()?.cpuWaitRatio;
       this.#starvation = new StarvationWatch({ ...common, ownCpuWaitRatio, onChange });
       this.#leader = new LeaderWatch({
         ...common,

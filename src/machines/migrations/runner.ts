@@ -47,8 +47,12 @@ export function migrationsDuty({ cluster, log, requestReload }: DutyContext): Du
     name: "migrate this machine's files",
     async follow(): Promise<void> {
       const { machine } = cluster();
-      // A mistake in another file must not keep HAProxy from its rules.
-      await migrateSettings(machine).finally(() => migrateHaproxy(machine, log));
+      try {
+        await migrateSettings(machine);
+      } finally {
+        // A mistake in another file must not keep HAProxy from its rules.
+        await migrateHaproxy(machine, log);
+      }
     },
   };
 }

@@ -24,7 +24,9 @@ export function kernelCounters(parts: Pick<Parts, 'instance' | 'postmaster'>): C
     },
     daemonCpu() {
       const [ranNs, waitedNs] = procFile('self/schedstat').split(' ').map(Number);
-      return !ranNs || waitedNs === undefined ? null : { ranMs: ranNs / 1e6, waitedMs: waitedNs / 1e6 };
+      return !ranNs || waitedNs === undefined
+        ? null
+        : { ranMs: ranNs / 1e6, waitedMs: waitedNs / 1e6 };
     },
     postgresCpuMs() {
       // The last two of the four fields have the time of the children that have exited.
