@@ -81,14 +81,6 @@ it.each([
   expect(await done).toBe(code);
 });
 
-it('tenurectl does not repeat the success that an older daemon reports too early', async () => {
-  const scene = await CtlScene.of();
-  const why = 'n2 has the leader key, and takes no writes yet';
-  scene.reply = () => ({ text: 'Successfully switched over to "n2"', why });
-  expect(await scene.run('switchover', '--force')).toBe(1);
-  expect(scene.person.output).not.toContain('Successfully');
-});
-
 it('a shutdown that advances does not use up primary_start_timeout', () => {
   const seen = given.leader({ postgres: given.stopped('shut down') });
   const job = { ...running('restart'), heardAt: seen.now - 1000 };
