@@ -145,21 +145,22 @@ describe.each(RELEASES)('what %s stored', (release) => {
     expect(effective.settings.permanentSlots).toEqual(['archiver']);
   });
 
-  it.runIf(WITH_MACHINES.includes(release))("has the machine's keys and credentials", async () => {
-    expect(registrySchema.parse(stored('tenure/machines'))).toMatchObject(
-      stored('tenure/machines'),
-    );
-    expect(stateSchema.parse(stored('tenure/backup'))).toMatchObject(stored('tenure/backup'));
-    expect(decodeTokens(storedValue(release, 'tenure/tokens'))).toEqual(
-      stored('tenure/tokens').tokens,
-    );
-    const secrets = unseal(
-      storedValue(release, 'tenure/secrets'),
-      readFileSync(layout.caKey, 'utf8'),
-    );
-    expect(secrets ?? []).toEqual(await readLocalSecrets(layout));
-    const certificate = new X509Certificate(readFileSync(layout.cert));
-    expect(certificate.checkPrivateKey(createPrivateKey(readFileSync(layout.key)))).toBe(true);
-    expect(certificate.checkIP(ADDRESS)).toBe(ADDRESS);
-  });
+  if (WITH_MACHINES.includes(release))
+    it("has the machine's keys and credentials", async () => {
+      expect(registrySchema.parse(stored('tenure/machines'))).toMatchObject(
+        stored('tenure/machines'),
+      );
+      expect(stateSchema.parse(stored('tenure/backup'))).toMatchObject(stored('tenure/backup'));
+      expect(decodeTokens(storedValue(release, 'tenure/tokens'))).toEqual(
+        stored('tenure/tokens').tokens,
+      );
+      const secrets = unseal(
+        storedValue(release, 'tenure/secrets'),
+        readFileSync(layout.caKey, 'utf8'),
+      );
+      expect(secrets ?? []).toEqual(await readLocalSecrets(layout));
+      const certificate = new X509Certificate(readFileSync(layout.cert));
+      expect(certificate.checkPrivateKey(createPrivateKey(readFileSync(layout.key)))).toBe(true);
+      expect(certificate.checkIP(ADDRESS)).toBe(ADDRESS);
+    });
 });
