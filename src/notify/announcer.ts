@@ -4,6 +4,7 @@ import type { ClusterStatus } from '../protocol/cluster-status.ts';
 import { awaitsCause, type Change, ChangeTimer, differences, withChange } from './changes.ts';
 import type { Context } from './context.ts';
 import {
+  awaitsTables,
   type Commits,
   type Condition,
   discarded,
@@ -29,6 +30,8 @@ const STARTING_MS = scaled(60_000);
 const QUIET_START_MS = 4000;
 /** How long the message about an event waits for the checks to describe the cluster after it. */
 const AFTERMATH_MS = scaled(20_000);
+/** How long the message about discarded commits waits for their tables. That is enough for most rewinds, but a clone can take hours. */
+const TABLES_MS = 60_000;
 
 export class Announcer {
   readonly #context: Context;
@@ -99,7 +102,7 @@ export class Announcer {
     }
   }
 
-  announceDiscarded(): void {
+  async announceDiscarded(): Promise<void> {
     const shared = this.#shared;
     const { cluster, name } = this.#context;
     for (const found of this.#context.discarded()) {
@@ -108,10 +111,14 @@ export class Announcer {
       if (Date.parse(found.at) < journal.startedAt || topicOf(journal, key)) continue;
       // A member that has just returned still has the view from its absence.
       const status = this.#statusAfter(found.at);
-      const waited = this.#context.clock.wall().getTime() - Date.parse(found.at);
-      if (status === null && Math.abs(waited) < AFTERMATH_MS) continue;
+      const waited = Math.abs(this.#context.clock.wall().getTime() - Date.parse(found.at));
+      if (status === null && waited < AFTERMATH_MS) continue;
+      if (awaitsTables(found) && waited < TABLES_MS) continue;
+      // Another member that had the same commits may have got its tables sooner.
+      await shared.sync();
+      if (topicOf(shared.journal, key)) continue;
       const told = { key, content: withCommits(content, this.#commits(status)) };
-      shared.update(withMessage(journal, told, shared.origin()));
+      shared.update(withMessage(shared.journal, told, shared.origin()));
     }
   }
 

@@ -13,6 +13,8 @@ import { type Content, clipped, idOf, type Message, PROMPT } from './message.ts'
 const TITLE_LENGTH = 500;
 /** Further findings of an incident get one line each. */
 const DESCRIBED_FINDINGS = 5;
+/** A chat message that is too long loses its last lines, and the command comes after the tables. */
+const NAMED_TABLES = 5;
 
 /** Something that lasts, and is announced when it begins and when it ends. */
 export interface Condition extends Announcement {
@@ -163,10 +165,23 @@ export function failover(
   };
 }
 
+/** A member finds the names of the tables only after its rewind or clone, and only in WAL that it has kept. */
+export const awaitsTables = ({ changes, keptCommits }: DiscardedCommits): boolean =>
+  changes === undefined && keptCommits > 0;
+
+function withFirstTables(found: DiscardedCommits): DiscardedCommits {
+  const { changes } = found;
+  if (changes === undefined) return found;
+  const tables = changes.tables.slice(0, NAMED_TABLES);
+  const otherTables = changes.otherTables + changes.tables.length - tables.length;
+  return { ...found, changes: { ...changes, tables, otherTables } };
+}
+
 /** Members that have the same commits write the same message. One that keeps less of their WAL writes another. */
 export function discarded(cluster: string, member: string, found: DiscardedCommits): Announcement {
   const key = `discarded ${found.id} ${found.commits} ${found.keptCommits}`;
-  const { title, detail, command } = discardedText(member, found);
+  const { title, tables, detail, command } = discardedText(member, withFirstTables(found));
+  const later = `tenurectl why will list their tables once PostgreSQL runs on ${member} again.`;
   return {
     key,
     content: {
@@ -175,7 +190,11 @@ export function discarded(cluster: string, member: string, found: DiscardedCommi
       state: null,
       severity: found.keptCommits < found.commits ? 'error' : 'warning',
       title,
-      details: [detail, ...(command === null ? [] : [PROMPT + command])],
+      details: [
+        ...(awaitsTables(found) ? [later] : tables),
+        detail,
+        ...(command === null ? [] : [PROMPT + command]),
+      ],
       discarded: { member, ...found },
     },
   };

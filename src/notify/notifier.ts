@@ -103,7 +103,7 @@ export class Notifier {
     await this.#shared.sync();
     while (!signal.aborted) {
       this.#start('failovers', async () => this.#announcer.announceFailovers());
-      this.#start('discarded commits', async () => this.#announcer.announceDiscarded());
+      this.#start('discarded commits', () => this.#announcer.announceDiscarded());
       this.#start('findings', () => this.#announceChanges());
       for (const one of this.#configured())
         this.#start(one, () => (one === 'heartbeat' ? this.#beat() : this.#deliver(one)));

@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import type { DiscardedCommits } from '../../src/base/discarded-commits.ts';
 import { checkNotifications } from '../../src/health/checks/notifications.ts';
 import type { Facts } from '../../src/health/facts.ts';
 import { MAX_PENDING } from '../../src/notify/journal.ts';
@@ -109,6 +110,43 @@ it('sends discarded commits once for all members that had them, and again if les
     { event: 'discarded', severity: 'warning', discarded: { member: 'db1', commits: 2 } },
     { severity: 'error', details: [ALL_WELL, 'No WAL is kept: the disk filled up.'] },
   ]);
+});
+
+describe('the message about discarded commits', () => {
+  const found = (): DiscardedCommits => {
+    const at = site.clock.wall().toISOString();
+    return {
+      ...{ id: '1-3000148', at, source: 'db3', commits: 2, complete: true, keptCommits: 2 },
+      ...{ firstCommitAt: at, lastCommitAt: at, keptUntil: at, problem: null },
+    };
+  };
+
+  it('waits for their tables, and names the first five', async () => {
+    const record = found();
+    site.discarded = { db1: [record] };
+    await site.pass(40);
+    const tables = Array.from({ length: 7 }, (_, index) => ({
+      ...{ database: 'shop', table: `t${index}`, file: '1663/5/16400' },
+      ...{ inserts: 2, updates: 1, deletes: 0, replaced: false },
+    }));
+    site.discarded = { db1: [{ ...record, changes: { tables, otherTables: 1, complete: true } }] };
+    await site.pass(2);
+    expect(site.delivered).toHaveLength(1);
+    expect(site.delivered[0]?.details?.slice(5)).toEqual([
+      'Table t4 in database shop had 2 inserts, 1 update and 0 deletes.',
+      'They also changed 3 other tables.',
+      expect.stringContaining('To read the rows'),
+      expect.stringContaining('restore-discarded'),
+    ]);
+  });
+
+  it('does not wait for a long clone, and says where the tables will be', async () => {
+    site.discarded = { db1: [found()] };
+    await site.pass(62);
+    expect(site.delivered[0]?.details).toContain(
+      'tenurectl why will list their tables once PostgreSQL runs on db1 again.',
+    );
+  });
 });
 
 it('repeats nothing after a failover, a lost state file or a restart of all members', async () => {
