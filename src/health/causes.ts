@@ -55,6 +55,7 @@ const CONSEQUENCES: Readonly<Record<string, Follows>> = {
     id === 'etcd.unreachable' && hostIn(subject) === voterHost(facts, cause.subject),
   'etcd.no-quorum': (_facts, _cause, { id, subject }) =>
     id === 'etcd.voter-down' || (id === 'etcd.unreachable' && subject !== undefined),
+  'failover.degraded-standby': followsFromDegradation,
   'failover.commits-wait': (_facts, { member }, finding) =>
     finding.id === 'failover.replay-paused' && finding.member === member,
   // Node.js names no path when a write fails.
@@ -101,6 +102,14 @@ const CONSEQUENCES: Readonly<Record<string, Follows>> = {
   'connections.wal-senders': (_facts, { member }, finding) =>
     finding.problem.includes('max_wal_senders') && isFullServer(finding, member),
 };
+
+/** A sick machine starts, replays and answers late. A daemon that gives no answer at all has another fault. */
+function followsFromDegradation(facts: Facts, { member }: Finding, finding: Finding): boolean {
+  if (finding.member !== member) return false;
+  if (finding.id === 'failover.member-down')
+    return statusOf(facts, member ?? '')?.state !== 'unknown';
+  return ['failover.not-streaming', 'failover.lagging'].includes(finding.id);
+}
 
 /** Whether the finding only says that a service of this machine cannot be reached. */
 function isUnreached(

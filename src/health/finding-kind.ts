@@ -25,6 +25,8 @@ export interface FindingKind {
   readonly passes?: 'always' | 'under-load' | 'at-a-start';
   /** The same while the members or etcd are slow. */
   readonly passesWhileSlow?: true;
+  /** Its measurement begins anew when PostgreSQL starts, so it ends only once it has been absent for 30 s. */
+  readonly hasGaps?: true;
   /** Its member has confirmed and recorded it, so it counts at once. */
   readonly isConfirmed?: true;
   /** It reports one request from one member, so a timeout may only mean slowness. */

@@ -11,7 +11,7 @@ import { allFindings } from './examine.ts';
 import { findingKey } from './identity.ts';
 import { mayBeIsolated } from './isolation.ts';
 import { explain } from './maintenance.ts';
-import { SLOW, stillStreams } from './slow-members.ts';
+import { SLOW, slowMembers, stillStreams } from './slow-members.ts';
 
 /** How long a finding must last. Just under two rounds of 5 s. */
 const BRIEF_MS = scaled(9000);
@@ -21,6 +21,10 @@ const PASSING_MS = scaled(60_000);
 const SLOWNESS_MS = scaled(35_000);
 /** A slow member answers now and then. Its finding continues through a break this long, before and after it counts. */
 const SLOW_BREAK_MS = { suspected: scaled(30_000), raised: scaled(60_000) };
+/** The longest break in a finding of a kind that `hasGaps`. */
+const GAP_MS = scaled(30_000);
+/** For this long, a failover confirms what the checks find on the former primary. */
+const AFTER_FAILOVER_MS = scaled(60_000);
 /** How long a costly finding waits for a member that does not collect again. */
 const SECOND_COLLECTION_MS = scaled(120_000);
 /** After a start, parts of the status are missing without being reported as unknown. */
@@ -39,6 +43,8 @@ export interface OpenFinding {
 interface Entry extends OpenFinding {
   readonly shown: boolean;
   readonly firstAt: number;
+  /** When it was last found. Absent: not since the daemon started. */
+  readonly foundAt?: number;
   /** When it was first found, or last explained by maintenance. */
   readonly suspectAt: number;
   /** Summed up, so that a clone which fails again and again counts in the end. */
@@ -105,6 +111,7 @@ export class Tracker {
       const hidden =
         at - this.#startedAt < STARTUP_MS ||
         isExplained(finding) ||
+        (kindOf(finding.id).hasGaps && at - (entry.foundAt ?? this.#startedAt) < GAP_MS) ||
         evidence.mayHide(finding, gaps);
       if (raised && hidden)
         this.#entries.set(key, { ...entry, finding: unverified(finding, seen) });
@@ -170,6 +177,7 @@ export class Tracker {
     const lasts = elsewhere.length > 0 || at - times.firstAt >= BRIEF_MS;
     return {
       ...times,
+      foundAt: at,
       passingAt,
       finding: raised || maintenance === undefined ? finding : { ...finding, maintenance },
       raised,
@@ -202,11 +210,13 @@ function timesAfter(before: Entry | undefined, at: number, passedMs: number | nu
 function hasLasted(
   finding: TrackedFinding,
   { suspectAt, unexplainedMs, passingAt }: Times,
-  { at, diagnosedAt, status }: Observation,
+  seen: Observation,
 ): boolean {
+  const { at, diagnosedAt, status } = seen;
   if (kindOf(finding.id).isConfirmed) return true;
   if (mayBeIsolated(status)) return false;
-  const passing = passingAt !== undefined && at - passingAt < BRIEF_MS;
+  const passing =
+    passingAt !== undefined && at - passingAt < BRIEF_MS && !hasCausedFailover(finding, seen);
   const isSlowness = kindOf(finding.id).passes === 'always' && finding.maintenance === undefined;
   const passingMs = isSlowness ? SLOWNESS_MS : PASSING_MS;
   if (unexplainedMs < (passing ? passingMs : BRIEF_MS)) return false;
@@ -216,6 +226,22 @@ function hasLasted(
   if (!finding.costly) return true;
   // One slow answer, or members that were asked before and after a change, must not count.
   return diagnosedAt[unexplainedMs < SECOND_COLLECTION_MS ? 'oldest' : 'newest'] > suspectAt;
+}
+
+/**
+ * Slowness that has just cost a member the primary role is no passing load. It must count soon, because the message about
+ * the failover does not wait long for it, and the same cause would otherwise get a further message.
+ */
+function hasCausedFailover({ id, member }: Finding, { status, evidence }: Observation): boolean {
+  const { facts } = evidence;
+  const slow =
+    id === SLOW ? slowMembers(facts) : id === 'failover.degraded-standby' ? [member] : [];
+  return status.failovers.some(
+    ({ kind, from, at }) =>
+      kind === 'failover' &&
+      slow.includes(from) &&
+      Math.abs(facts.now - Date.parse(at ?? '')) < AFTER_FAILOVER_MS,
+  );
 }
 
 function mayPass(

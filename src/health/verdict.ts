@@ -114,6 +114,8 @@ function commitsOf(facts: Facts, status: ClusterStatus, judged: Judged): Commits
   if (leader?.server?.inRecovery === false) return onPrimary(leader.name, status, judged);
   if (leader?.role === 'standby_leader')
     return without('unknown', 'This is a standby cluster, so writes go to its primary cluster.');
+  if (leader?.server || leader?.job?.kind === 'promote')
+    return without('fail', `No member accepts writes until ${leader.name} has been promoted.`);
   const mayWork =
     leader?.state === 'unknown' &&
     (leader.stale === NO_REPORT_YET || !status.etcd.reachable || mayBeIsolated(status));

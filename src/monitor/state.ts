@@ -115,8 +115,12 @@ function* standbyClusterProblems(collected: Collected): Generator<Problem> {
 
 /** A leader that still has its degradation has found no better member, or has not moved yet. */
 function* degradationProblems({ snapshot: { cluster } }: Collected): Generator<Problem> {
-  for (const { name, tenure } of cluster?.members ?? []) {
-    const { degradation, followsRole, flapping, gaveWay } = tenure ?? {};
+  for (const { name, state, tenure } of cluster?.members ?? []) {
+    const { followsRole, flapping, gaveWay } = tenure ?? {};
+    // Nothing is measured while PostgreSQL is down, so the reason for which a member gave up the role stands until it is back.
+    const isUnmeasured = state !== 'running' && name !== cluster?.leader?.name;
+    const degradation =
+      tenure?.degradation ?? (isUnmeasured && gaveWay !== 'takeover' ? gaveWay : undefined);
     if (flapping?.length)
       yield [
         'failover.flapping-link',

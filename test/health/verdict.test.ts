@@ -208,6 +208,75 @@ it('calls a switchover maintenance, although the writes stop', () => {
   });
 });
 
+describe('while a standby is promoted after a failure', () => {
+  it.each<[string, NonNullable<Changes['primary']>]>([
+    ['is in recovery', { server: { inRecovery: true } }],
+    ['has not answered a query', { server: null, job: { kind: 'promote' } }],
+  ])('the verdict says so if its PostgreSQL %s', (_name, primary) => {
+    const daemon = new Daemon();
+    daemon.sees(5, { primary, standby: { replication: { upstream: 'n1' } } });
+    expect(daemon.health.verdict).toMatchObject({
+      writes: 'fail',
+      commits: 'No member accepts writes until n1 has been promoted.',
+    });
+  });
+
+  it.each([
+    ['failover.no-primary', 'the leader n1 is in recovery', 'The leader n1 is in recovery.'],
+    ['failover.flapping-link', 'n1 keeps losing its link', 'n1 keeps losing its link.'],
+    ['failover.lagging', 'n2: replay is behind', 'n2: replay is behind.'],
+    ['etcd.alarm', 'etcd is over its quota', 'etcd is over its quota.'],
+  ])('%s is a sentence that keeps the case of names', (id, text, headline) => {
+    const daemon = new Daemon();
+    daemon.sees(70, { status: { faults: [{ id, member: null, text }] } });
+    expect(daemon.health.verdict?.headline).toBe(headline);
+  });
+});
+
+describe('a former primary', () => {
+  const failovers = (kind: 'failover' | 'switchover', at = START) => [
+    {
+      kind,
+      at,
+      from: 'n2',
+      to: 'n1',
+      timeline: 2,
+      cause: null,
+      phases: [],
+      bytesLost: 0,
+      bytesLostExact: true,
+    },
+  ];
+  const after = (more: Changes, ...which: Parameters<typeof failovers>): Changes => ({
+    ...more,
+    status: { ...more.status, failovers: failovers(...which) },
+  });
+  const SLOW: Changes = { standby: { ...SILENT, slow: true } };
+  const SICK: Changes = { status: { faults: [fault('failover.degraded-standby', 'n2')] } };
+
+  it.each([
+    ['failover.slow', SLOW],
+    ['failover.degraded-standby', SICK],
+  ])('has %s in time for the message about its failover', (id, changes) => {
+    expect(new Daemon().sees(15, after(changes, 'failover'))).toContain(id);
+    expect(new Daemon().sees(15, after(changes, 'switchover'))).toEqual([]);
+    expect(new Daemon().sees(15, after(changes, 'failover', '2030-05-31T23:00:00Z'))).toEqual([]);
+  });
+
+  it('has its slow disk as the one finding, until it has run well for a while', () => {
+    const daemon = new Daemon();
+    const starting = { ...SICK, standby: { server: null, state: 'starting' } };
+    const found = (...args: Parameters<Daemon['sees']>): string[] =>
+      daemon.sees(...args).filter((id) => id !== 'failover.no-candidate');
+    expect(found(120, after(starting, 'failover'))).toEqual(['failover.degraded-standby']);
+    expect(found(20)).toEqual(['failover.degraded-standby']);
+    expect(found(60, { ...SICK, standby: { state: 'running' } })).toEqual([
+      'failover.degraded-standby',
+    ]);
+    expect(found(40)).toEqual([]);
+  });
+});
+
 it('does not call a serving primary down when only its REST port is blocked', () => {
   const standby = { replication: { upstream: 'n1' } };
   const status = { source: 'n2', ttlMs: 30_000, commitCopies: 2 };

@@ -315,3 +315,17 @@ test.each([
     isFault ? ['failover.degraded-standby n2'] : [],
   );
 });
+
+test.each([
+  ['starting', 'slow-disk', true],
+  ['starting', 'takeover', false],
+  ['running', 'slow-disk', false],
+] as const)('a %s member that gave way for %s is degraded: %s', (state, gaveWay, isFault) => {
+  const members = view().members.map((one) =>
+    one.name === 'n2'
+      ? { ...one, state, tenure: { version: '1', incarnation: null, gaveWay } }
+      : one,
+  );
+  const { faults = [] } = build({ snapshot: replica({ cluster: { ...view(), members } }) });
+  expect(faults.some(({ id }) => id === 'failover.degraded-standby')).toBe(isFault);
+});

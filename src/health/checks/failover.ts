@@ -33,7 +33,7 @@ export const FAILOVER_FINDINGS: FindingKinds = {
   'failover.check-refused': { causedBy: 'server-away' },
   'failover.cluster-unreadable': { cluster: true },
   'failover.commits-wait': { needs: 'primary', stopsWrites: 'wait' },
-  'failover.degraded-standby': { passes: 'always', causedBy: 'server-away' },
+  'failover.degraded-standby': { passes: 'always', causedBy: 'server-away', hasGaps: true },
   'failover.drained': { causedBy: 'machine-away' },
   'failover.fault-follows-role': { needs: 'primary', endangersFailover: false },
   'failover.flapping-link': {},

@@ -1,7 +1,7 @@
 /** Makes a finding of each fault that degrades the cluster's `state`, unless a check has described it in more detail. */
 import type { ClusterStatus, Fault, FaultId } from '../../protocol/cluster-status.ts';
 import { NO_REPORT_YET } from '../../protocol/problem-texts.ts';
-import { type Facts, type Finding, type Step, step } from '../facts.ts';
+import { type Facts, type Finding, type Step, statusOf, step } from '../facts.ts';
 import { askWhy } from '../remedies.ts';
 import { mayServe } from '../slow-members.ts';
 
@@ -147,6 +147,14 @@ export function* remainingFaults(
       one.subject === description.subject &&
       [description.severity, 'error'].includes(one.severity);
     const remedy: Step[] = [...(advice ? [step(advice)] : []), askWhy(facts)];
-    if (!found.some(covers)) yield { id, ...description, member, problem: `${text}.`, remedy };
+    if (!found.some(covers))
+      yield { id, ...description, member, problem: sentenceOf(facts, text), remedy };
   }
+}
+
+/** A fault's text is a clause. The name of a member or a program keeps its case at the start of the sentence. */
+function sentenceOf(facts: Facts, text: string): string {
+  const first = text.split(/:? /, 1)[0] ?? '';
+  const isName = first === 'etcd' || statusOf(facts, first) !== undefined;
+  return `${isName ? text : text.charAt(0).toUpperCase() + text.slice(1)}.`;
 }
