@@ -22,6 +22,8 @@ systemctl() {
 # Shows the last 200 lines of each unit that is named, and ignores the other options.
 journalctl() {
   for word; do
+    word=${word#--unit=}
+    word=${word%.service}
     case $word in
       tenure@main) tail -n 200 "$ROOT/tenure.log" ;;
       tenure-machine) tail -n 200 "$ROOT/tenurectl.log" ;;

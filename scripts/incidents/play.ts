@@ -15,14 +15,14 @@ import {
   type Step,
   stepsOf,
 } from './judge.ts';
-import { type Scene, silence } from './scene.ts';
+import type { Scene } from './scene.ts';
 import { typeOn } from './shell.ts';
 
 type Received = Receiver['messages'][number];
 
 /** A late message still shows what it would have said. */
 const LATE_MS = FIRST_MESSAGE_MS + 20_000;
-const ALL_CLEAR_MS = 180_000;
+export const ALL_CLEAR_MS = 180_000;
 /** The application writes four times a second, and gives up on a machine after 3 s. */
 const WRITES_MS = 5000;
 
@@ -30,7 +30,7 @@ export const textOf = (message: Received): string =>
   [subjectOf(message), ...message.details.map((line) => `    ${line}`)].join('\n');
 
 /** The last message of each incident that still lacks its all-clear. */
-function openIn(messages: readonly Received[]): Received[] {
+export function openIn(messages: readonly Received[]): Received[] {
   const about = messages.filter(({ finding }) => finding !== undefined);
   const latest = new Map(about.map((one) => [keyOf(one.finding ?? {}), one]));
   return [...latest.values()].filter(({ state }) => state !== 'cleared');
@@ -135,11 +135,11 @@ export class Play {
   }
 
   async #silence(id: string): Promise<void> {
-    const told = () =>
-      this.#messages.flatMap(({ findings = [] }) => findings).find((one) => one.id === id);
-    if (!(await this.#until(id, ALL_CLEAR_MS, () => told() !== undefined)))
-      return void this.#failures.push(`No message had ${id}.`);
-    await silence(this.#scene.site.machines[0], id, '--member', told()?.member ?? '');
+    const isTold = (): boolean =>
+      this.#messages.flatMap(({ findings = [] }) => findings).some((one) => one.id === id);
+    if (!(await this.#until(id, ALL_CLEAR_MS, isTold)))
+      this.#failures.push(`No message had ${id}.`);
+    await this.#scene.silenceOnceFound(id);
   }
 
   #until(what: string, ms: number, condition: () => boolean): Promise<boolean> {

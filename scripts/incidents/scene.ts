@@ -19,7 +19,7 @@ const QUIET_MS = 180_000;
 /** These come from the versions that are installed. */
 const OF_VERSIONS = ['etcd.version', 'poolers.prepared-statements', 'poolers.startup-hang'];
 
-export async function silence(machine: TestMachine, ...which: readonly string[]): Promise<void> {
+async function silence(machine: TestMachine, ...which: readonly string[]): Promise<void> {
   succeeded(await machine.ctl('silence', 'add', ...which, '--for', '1d', '--reason', 'expected'));
 }
 
@@ -113,6 +113,15 @@ export class Scene {
     if (!primary || !standby || !other) throw new Error('the cluster has no leader');
     this.#turns.set(standby, turns(standby) + 1);
     return { primary, standby, other };
+  }
+
+  /** For a warning that stays for a day by design. It is silenced only on its member, because a later incident may cause it on another. */
+  async silenceOnceFound(id: string): Promise<void> {
+    const all = async () =>
+      ((await this.status()).health?.findings ?? []).filter((one) => one.id === id);
+    await waitFor(id, QUIET_MS, async () => (await all()).length > 0, 2000);
+    for (const { member, silenced } of await all())
+      if (!silenced) await silence(this.site.machines[0], id, '--member', member ?? '');
   }
 
   /** Waits until all checks have run and found nothing, and the application writes. */

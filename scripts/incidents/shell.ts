@@ -30,8 +30,11 @@ export function typeOn(machine: TestMachine, line: string, control: string): Pro
 /** Stands in for systemctl. */
 export async function controlUnits(
   machine: TestMachine,
-  [action = '', ...units]: readonly string[],
+  words: readonly string[],
 ): Promise<string> {
+  const [action = '', ...units] = words
+    .filter((word) => word !== '' && !word.startsWith('-'))
+    .map((word) => word.replace(/\.service$/, ''));
   const lines: string[] = [];
   for (const unit of units.length > 0 ? units : Object.keys(PROGRAMS)) {
     const program = PROGRAMS[unit];

@@ -2,6 +2,8 @@
 import { expect, it } from 'vitest';
 import type { Fault } from '../../scripts/incidents/catalogue.ts';
 import { judge, type Observed } from '../../scripts/incidents/judge.ts';
+import { controlUnits } from '../../scripts/incidents/shell.ts';
+import type { TestMachine } from '../machines/site.ts';
 
 type Told = Observed['messages'][number];
 
@@ -44,3 +46,11 @@ it('allows planned maintenance no message', () => {
   expect(judge(undefined, { ...SOUND, messages: [] })).toEqual([]);
   expect(judge(undefined, SOUND)).toHaveLength(2);
 });
+
+it.each(['status tenure@main', '--no-pager status tenure@main.service -l'])(
+  'takes systemctl %s as an operator types it',
+  async (line) => {
+    const machine = { runs: () => true } as unknown as TestMachine;
+    expect(await controlUnits(machine, line.split(' '))).toBe('tenure@main: active');
+  },
+);
