@@ -105,8 +105,10 @@ describe('a linked site', () => {
       state: 'unreachable',
       why: expect.stringMatching(/^west runs .*each release in turn/),
     });
-    const site = { other: description, leads: true, otherTerm: 0, settings: {} };
-    expect([8, 10].map((term) => isSuperseded({ ...site, term }, answer))).toEqual([true, false]);
+    const site = { other: description, leads: true, isFirst: true, otherTerm: 0, settings: {} };
+    // With an equal term, the other site cannot be relied on to stop.
+    const stops = [8, 9, 10].map((term) => isSuperseded({ ...site, term }, answer));
+    expect(stops).toEqual([true, true, false]);
   });
 });
 

@@ -80,7 +80,6 @@ export type Report = z.infer<typeof reportSchema>;
 
 /** A site whose release is refused. */
 export interface RefusedSite extends Claim, Pick<Side, 'scope' | 'speaker'> {
-  /** Continues the site's name. */
   readonly refusal: string;
 }
 

@@ -32,6 +32,8 @@ export interface Claim {
   readonly role: Role;
   /** The highest timeline that it has used or reserved. */
   readonly timeline?: number | undefined;
+  /** Present if its release is refused. It continues the site's name. */
+  readonly refusal?: string;
 }
 
 /** What was observed of the two sites after the `SiteState` had been read. */
@@ -63,11 +65,11 @@ export function claimOf(state: SiteState): Claim {
 }
 
 /** Whether a primary site has to stop for the other one. */
-export function isSuperseded(own: Site, other: Pick<Claim, 'leads' | 'term'>): boolean {
+export function isSuperseded(own: Site, other: Pick<Claim, 'leads' | 'term' | 'refusal'>): boolean {
   if (!own.leads || !other.leads) return false;
   if (other.term !== own.term) return other.term > own.term;
-  // The terms are equal, so the site whose name sorts first goes on.
-  return !own.isFirst;
+  // The terms are equal, so the site whose name sorts first goes on. A refused release may not know that rule.
+  return !own.isFirst || other.refusal !== undefined;
 }
 
 /** Secrets, passwords and settings go from the primary site to a site that follows it, and no other way. */

@@ -20,7 +20,7 @@ export const sitesMutants: readonly Mutant[] = [
     rule: 'yield: the names decide between equal terms',
     test,
     name,
-    find: 'return !own.isFirst;',
+    find: 'return !own.isFirst || other.refusal !== undefined;',
     replace: 'return false;',
   },
   {
