@@ -33,6 +33,7 @@ import * as ready from '../readiness.ts';
 import { MOVED_UNIT } from '../root/former-unit.ts';
 import { fileProblems } from '../setup/checks.ts';
 import { createDirectories, type Host, startStep, writeFilesStep } from '../setup/install.ts';
+import { withSlowCluster } from '../setup/slow-etcd.ts';
 import { continueAdoption } from './command.ts';
 import { clusterObstacles, machineObstacles } from './obstacles.ts';
 import { nameOf } from './plan-text.ts';
@@ -199,7 +200,7 @@ export async function continueWhenAllJoined(
 ): Promise<number> {
   const { layout, terminal } = host;
   const record = await readFormerRecord(layout);
-  const snapshot = await withCluster(layout, (cluster) => cluster.read());
+  const snapshot = await withSlowCluster(layout, (cluster) => cluster.read());
   const isJoining = record !== null && snapshot.registry.adoption?.phase === 'joining';
   const missing = isJoining ? await missingMachines(new FormerDaemon(record), snapshot) : [];
   if (isJoining && missing.length > 0)

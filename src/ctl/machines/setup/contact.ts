@@ -15,6 +15,7 @@ import {
 import { parseToken } from '../../../machines/registry.ts';
 import type { Terminal } from '../../../procedures/terminal.ts';
 import type { JoinToken } from '../arguments.ts';
+import { despiteSlowEtcd } from './slow-etcd.ts';
 
 /** A verified machine of the cluster, and the token for it. */
 export interface Contact {
@@ -59,11 +60,14 @@ export async function askContact<Body extends { secret: string }, Answer>(
   application: NoInfer<Omit<Body, 'secret'>>,
 ): Promise<Answer> {
   const stated = { secret, release: THIS_RELEASE, ...FLAGS_FOR_OLDEST_PEER.machine };
-  const answer = await askDatabaseMachine(address, ca, request, {
-    ...application,
-    ...stated,
-  } as Body & typeof stated);
-  if (answer.known) return answer.value;
+  const body = { ...application, ...stated } as Body & typeof stated;
   const what = 'site' in application ? 'the second site' : 'the join';
-  throw new Error(answer.isRefusal ? `${address.host} refused ${what}: ${answer.why}` : answer.why);
+  // The contact recognizes a repeated application by its key, and uses the token only once.
+  return await despiteSlowEtcd(async () => {
+    const answer = await askDatabaseMachine(address, ca, request, body);
+    if (answer.known) return answer.value;
+    throw new Error(
+      answer.isRefusal ? `${address.host} refused ${what}: ${answer.why}` : answer.why,
+    );
+  });
 }

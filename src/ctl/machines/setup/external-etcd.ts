@@ -11,6 +11,7 @@ import { keysOf } from '../../../store/codec/keys.ts';
 import { decodeView } from '../../../store/codec/view.ts';
 import { EtcdAdmin } from '../../../store/etcd/admin.ts';
 import type { InitOptions } from '../arguments.ts';
+import { despiteSlowEtcd } from './slow-etcd.ts';
 
 export interface ExternalEtcd {
   readonly etcd3: Settings['etcd3'];
@@ -63,7 +64,7 @@ export async function inspectExternalEtcd(
   );
   const keys = keysOf(adopted?.namespace ?? NAMESPACE, scope);
   try {
-    const { kvs, revision } = await etcd.read(keys.prefix, false);
+    const { kvs, revision } = await despiteSlowEtcd(() => etcd.read(keys.prefix, false));
     const { initialize, leader, machineAddresses } = decodeView(keys, revision, kvs);
     const hasCluster =
       leader !== null &&

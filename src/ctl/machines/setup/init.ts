@@ -1,7 +1,6 @@
 /** `tenurectl init`: makes this machine the first of a new cluster. The origin of its data has the steps (origins/). */
 
 import { sudo } from '../../../base/system-commands.ts';
-import { withCluster } from '../../../machines/cluster.ts';
 import { MAX_MACHINES } from '../../../machines/registry.ts';
 import { findMachine, type Machine } from '../../../machines/settings.ts';
 import { runSteps } from '../../../procedures/step-list.ts';
@@ -30,6 +29,7 @@ import type { Plan } from './origins/steps.ts';
 import { fromVolume } from './origins/volume.ts';
 import { isFinished, recordEnd } from './progress.ts';
 import { resultOf, type SetupResult, unchanged } from './result.ts';
+import { withSlowCluster } from './slow-etcd.ts';
 
 export async function init(given: InitOptions, terminal: Terminal): Promise<SetupResult> {
   const options = withBackupOptions(given);
@@ -75,7 +75,7 @@ export async function init(given: InitOptions, terminal: Terminal): Promise<Setu
   const joinToken =
     wasFinished || uses === 0 || limits.uses === 0
       ? null
-      : await withCluster(host.layout, (cluster) => issueToken(cluster, { ...limits, uses }));
+      : await withSlowCluster(host.layout, (cluster) => issueToken(cluster, { ...limits, uses }));
   await recordEnd(machine, host.container);
   if (joinToken && isPretty(options)) terminal.say(`${adopts ? '' : '\n'}${joinAdvice(joinToken)}`);
   if (host.container) await forgetInitdb();
@@ -83,7 +83,7 @@ export async function init(given: InitOptions, terminal: Terminal): Promise<Setu
 }
 
 async function report({ layout, terminal }: Host, machine: Machine): Promise<void> {
-  await withCluster(layout, (cluster) => ready.report(terminal, cluster));
+  await withSlowCluster(layout, (cluster) => ready.report(terminal, cluster));
   await reportRestore(terminal, machine);
 }
 

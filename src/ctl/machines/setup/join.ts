@@ -62,6 +62,7 @@ import { collationProblems, needProblems, withPresentBackup } from './need-check
 import { findPostgres } from './postgres-version.ts';
 import { isFinished, recordEnd } from './progress.ts';
 import { resultOf, type SetupResult, unchanged } from './result.ts';
+import { withSlowCluster } from './slow-etcd.ts';
 
 export async function join(
   target: string,
@@ -116,7 +117,7 @@ function stepsAfterAdmission(host: Host, machine: Machine, continues: boolean): 
 }
 
 async function report({ layout, terminal }: Host, machine: Machine): Promise<void> {
-  await withCluster(layout, async (cluster) => {
+  await withSlowCluster(layout, async (cluster) => {
     if (machine.read_only)
       await cluster.update(({ registry }) =>
         withFields(registry, machine.address, { readOnly: true }),
@@ -137,7 +138,7 @@ function retryEtcdStep({ layout, address }: Machine): Step {
   return {
     title: 'Offer this machine to etcd',
     run: () =>
-      withCluster(layout, (cluster) =>
+      withSlowCluster(layout, (cluster) =>
         cluster.update(({ registry }) => withEtcdFailed(registry, address, false)),
       ),
   };
