@@ -6,7 +6,7 @@ import { expect, it } from 'vitest';
 const read = (path: string): string =>
   readFileSync(resolve(import.meta.dirname, '../..', path), 'utf8');
 
-const CITATION = /`(test\/[^`]+)` "([^"]+)"/g;
+const CITATION = /`(test\/[^`]+)` "([^"]+(?:", "[^"]+)*)"/g;
 
 /** The last column of each row. */
 const cells = read('docs/contributing/discarding-data.md')
@@ -22,7 +22,9 @@ it('gives each act its tests', () => {
 
 it('quotes titles that the named files have', () => {
   const missing = [...cells.join('\n').matchAll(CITATION)]
-    .filter(([, path = '', title = '']) => !read(path).includes(title))
+    .filter(([, path = '', titles = '']) =>
+      titles.split('", "').some((one) => !read(path).includes(one)),
+    )
     .map(([citation]) => citation);
   expect(missing).toEqual([]);
 });
