@@ -448,7 +448,7 @@ it(
   'stays useful without a member, with a full etcd, and without etcd',
   async () => {
     await n1.killEverything();
-    const down = ['failover.member-down n1', 'failover.no-candidate'];
+    const down = ['failover.member-down n1', 'failover.no-candidate', 'failover.single-copy'];
     await waitFor('etcd to be nearly full', DEADLINE_MS, async () => {
       await cluster.etcd.etcdctl(['put', '/filler'], undefined, 'x'.repeat(200_000));
       const status = await cluster.etcd.etcdctl(['endpoint', 'status', '-w', 'json']);

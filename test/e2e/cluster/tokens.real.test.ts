@@ -150,7 +150,7 @@ it('the dashboard asks for a login, and offers an action only to a role that may
   await enter(tokens.operator);
   await page.getByRole('button', { name: 'Pause', exact: true }).click();
   await page.getByRole('dialog').getByRole('button', { name: 'Pause' }).click();
-  await page.getByText('Cluster management is paused.').waitFor();
+  await page.getByText('Cluster management was paused on every running member.').first().waitFor();
   expect(await config()).toContain('"pause":true');
   await page.getByRole('button', { name: 'Log out' }).click();
   await page.getByRole('heading', { name: 'Log in to Tenure' }).waitFor();

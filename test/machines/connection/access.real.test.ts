@@ -264,7 +264,10 @@ describe('the printed settings', { timeout: 600_000 }, () => {
       );
       await annotate(await applications().expectToConnect([], CHOOSING, 'f|off'));
       await annotate(await applications().expectToConnect(['--replicas'], CHOOSING, 't|on'));
-      expect(await outcome(CLOUD, db1, PORTS.primary)).toMatch(/terminated|ECONNRE|EPIPE/);
+      // HAProxy drops the connection until the machine has closed its ports, and then it is refused.
+      expect(await outcome(CLOUD, db1, PORTS.primary)).toMatch(
+        /terminated|ECONNRESET|EPIPE|ECONNREFUSED/,
+      );
     },
   );
 });

@@ -1,5 +1,5 @@
 /** The PgBouncer of `init --pgbouncer`, with every kind of database. */
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import pg from 'pg';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -53,6 +53,8 @@ describe('a machine with PgBouncer', { timeout: 180_000 }, () => {
       .replace(/^tenure_probe\w* (.*)/m, 'tenure_probe $1 user=tenure_pgbouncer')
       .replace('listen_port', 'default_pool_size = 7\n$&');
     writeFileSync(pgbouncer, former);
+    // A migration that is recorded does not run again.
+    rmSync(db1.layout.migrations, { force: true });
     const [own] = readFileSync(pgbouncerUsers, 'utf8').split('\n');
     writeFileSync(pgbouncerUsers, `${own}\n"monitor" "kept"\n`);
     await db1.powerOn();
@@ -126,8 +128,8 @@ describe('a machine with PgBouncer', { timeout: 180_000 }, () => {
     const schema = () => direct('template1', "SELECT to_regnamespace('tenure_pgbouncer')");
     await expect.poll(schema, SOON).toBeNull();
     expect(await direct('postgres', 'TABLE tenure_pgbouncer.own')).toBe(42);
+    await expect.poll(() => userIn('tenure_probe_route'), SOON).toBe(APP.user);
     expect(await userIn('tenure_probe')).not.toBe('tenure_pgbouncer');
-    expect(await userIn('tenure_probe_route')).toBe(APP.user);
     expect(readFileSync(db1.layout.pgbouncer, 'utf8')).toContain('default_pool_size = 7');
     expect(readFileSync(db1.layout.pgbouncerUsers, 'utf8')).toContain('"monitor" "kept"');
     await expect.poll(doctor, SOON).toMatch(/passed.*poolers/is);

@@ -75,6 +75,11 @@ describe('a rotation', { timeout: 480_000 }, () => {
     await db3.stop('haproxy');
     writeFileSync(db3.layout.haproxy, read(db3.layout.haproxy).replace(/ crt \S+/g, ''));
     await db3.start('haproxy');
+    // With that number, tenure-machine migrates the file, and only the running process lacks the certificate.
+    writeFileSync(
+      db3.layout.haproxy,
+      read(db3.layout.haproxy).replace(/(?<=proc\.rules int\()\d+/, '6'),
+    );
     expect(await rotate(db1, '--dry-run')).toContain('Reloads HAProxy on db3,');
     await db1.values("CREATE ROLE app LOGIN PASSWORD 'app'");
     await db1.values('GRANT ALL ON SCHEMA public TO app');
