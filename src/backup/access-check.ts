@@ -1,12 +1,12 @@
 /** Whether this member can use its repository. Nothing stays there. */
+
 import { randomUUID } from 'node:crypto';
-import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Clock } from '../base/clock.ts';
 import { isContainerMachine, notOnVolume } from '../base/container.ts';
 import { messageOf } from '../base/errors.ts';
-import { readIfThere } from '../base/files.ts';
+import { readIfThere, temporaryFolder } from '../base/files.ts';
 import { installAdvice } from '../base/packages.ts';
 import { shellLine } from '../base/shell.ts';
 import { chownAdvice } from '../base/system-commands.ts';
@@ -158,10 +158,6 @@ export async function withTool<T>(
   config: Config,
   work: (tool: PgBackRest) => Promise<T>,
 ): Promise<T> {
-  const folder = await mkdtemp(join(tmpdir(), 'tenure-'));
-  try {
-    return await work(await PgBackRest.open(config, folder));
-  } finally {
-    await rm(folder, { recursive: true, force: true });
-  }
+  await using folder = await temporaryFolder('tenure-');
+  return await work(await PgBackRest.open(config, folder.path));
 }

@@ -53,17 +53,13 @@ export async function archiverProblem(
   config: Config,
   tool: PgBackRest,
 ): Promise<string | null> {
-  const session = localSession(task, config);
-  try {
-    const [mode] = await session.query(MODE, DEFAULT_LOGIN_MS);
-    if (mode?.running !== 'off') return await lastingFailure(task, config, tool, session);
-    // No entry: the daemon has not yet written its default.
-    return /^(off?|f(alse)?|no?|0)$/.test(mode.configured ?? 'on')
-      ? 'archive_mode is off; remove the setting that turns it off, and run tenurectl restart with --pending'
-      : RESTART_PENDING;
-  } finally {
-    session.close();
-  }
+  using session = localSession(task, config);
+  const [mode] = await session.query(MODE, DEFAULT_LOGIN_MS);
+  if (mode?.running !== 'off') return await lastingFailure(task, config, tool, session);
+  // No entry: the daemon has not yet written its default.
+  return /^(off?|f(alse)?|no?|0)$/.test(mode.configured ?? 'on')
+    ? 'archive_mode is off; remove the setting that turns it off, and run tenurectl restart with --pending'
+    : RESTART_PENDING;
 }
 
 /** The archiver pauses for a minute after a failure. It is woken, so that a repair counts at once. */

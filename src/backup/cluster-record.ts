@@ -11,7 +11,7 @@ import { type Query, readRequirements, requirementsSchema } from '../postgres/re
 import { DEFAULT_LOGIN_MS } from '../postgres/sql/session.ts';
 import { ANNOTATIONS, type Backup } from './catalog.ts';
 import type { Connect } from './isolated-server.ts';
-import { withLocalSession } from './local-server.ts';
+import { localSession } from './local-server.ts';
 import type { PgBackRest } from './pgbackrest.ts';
 import type { Task } from './task.ts';
 
@@ -69,12 +69,11 @@ export async function recordCluster(
   // The other site's backup keeps that site's record, which also tells retention whose backup it is.
   if ((newestRecord([backup])?.scope ?? config.scope) !== config.scope) return;
   const { authentication: users, pg_hba, pg_hba_primary, pg_ident, database } = config.postgresql;
-  const connect: Connect = (name, work) =>
-    withLocalSession(
-      task,
-      { ...config, postgresql: { ...config.postgresql, database: name } },
-      work,
-    );
+  const connect: Connect = async (name, work) => {
+    const postgresql = { ...config.postgresql, database: name };
+    using session = localSession(task, { ...config, postgresql });
+    return await work(session);
+  };
   const requirements = await readRequirements(queryThrough(connect, database));
   const record: ClusterRecord = {
     scope: config.scope,

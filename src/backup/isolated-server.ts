@@ -2,11 +2,11 @@
  * Runs a private server on a restored directory, without any of the source's configuration. It therefore has no
  * replication connection and no preloaded libraries.
  */
-import { mkdtemp, open, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+
+import { open, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { escapeIdentifier } from 'pg';
-import { readIfThere, writeAtomically } from '../base/files.ts';
+import { readIfThere, temporaryFolder, writeAtomically } from '../base/files.ts';
 import { identify, type ProcessIdentity, signalProcess } from '../base/proc.ts';
 import { settingLine } from '../postgres/conf/conftext.ts';
 import { privateSettings, withoutWorkerLimit } from '../postgres/conf/private-settings.ts';
@@ -57,37 +57,33 @@ export async function withIsolatedServer(
   const auto = join(request.dataDir, 'postgresql.auto.conf');
   const alterSystem = (await readIfThere(auto)) ?? '';
   // Private, because it has trust authentication; short, because a socket's path is limited.
-  const folder = await mkdtemp(join(tmpdir(), 'tenure-'));
-  try {
-    const settings = {
-      ...request.settings,
-      ...SERVER_SETTINGS,
-      ...(await isolationOf(request)),
-      port: String(request.port),
-      unix_socket_directories: folder,
-      hba_file: join(folder, 'pg_hba.conf'),
-      ident_file: '/dev/null',
-      ...request.overrides,
-    };
-    const lines = Object.entries(settings).map(([name, value]) => `${settingLine(name, value)}\n`);
-    await writeFile(join(folder, 'postgresql.conf'), lines.join(''));
-    await writeFile(settings.hba_file, 'local all all trust\n');
-    await rm(auto, { force: true });
-    const { unix_socket_directories: host } = settings;
-    const connect = connector(task, request, host);
-    let hasLogin = true;
-    await serve(task, request, folder, async () => {
-      if (request.createsSuperuser) hasLogin = await logsIn(connect);
-      if (hasLogin) await work(connect, host);
-    });
-    if (!hasLogin) {
-      await createSuperuser(task, request, folder);
-      await serve(task, request, folder, () => work(connect, host));
-    }
-    await writeAtomically(auto, alterSystem, 0o600);
-  } finally {
-    await rm(folder, { recursive: true, force: true });
+  await using folder = await temporaryFolder('tenure-');
+  const settings = {
+    ...request.settings,
+    ...SERVER_SETTINGS,
+    ...(await isolationOf(request)),
+    port: String(request.port),
+    unix_socket_directories: folder.path,
+    hba_file: join(folder.path, 'pg_hba.conf'),
+    ident_file: '/dev/null',
+    ...request.overrides,
+  };
+  const lines = Object.entries(settings).map(([name, value]) => `${settingLine(name, value)}\n`);
+  await writeFile(join(folder.path, 'postgresql.conf'), lines.join(''));
+  await writeFile(settings.hba_file, 'local all all trust\n');
+  await rm(auto, { force: true });
+  const { unix_socket_directories: host } = settings;
+  const connect = connector(task, request, host);
+  let hasLogin = true;
+  await serve(task, request, folder.path, async () => {
+    if (request.createsSuperuser) hasLogin = await logsIn(connect);
+    if (hasLogin) await work(connect, host);
+  });
+  if (!hasLogin) {
+    await createSuperuser(task, request, folder.path);
+    await serve(task, request, folder.path, () => work(connect, host));
   }
+  await writeAtomically(auto, alterSystem, 0o600);
 }
 
 /** A hot standby needs the primary's `max_worker_processes`. Without a preloaded library, it has no worker to start. */
@@ -196,7 +192,7 @@ function connector(
   host: string,
 ): Connect {
   return async (database, work) => {
-    const session = new Session({
+    using session = new Session({
       clock,
       loginMs: () => DEFAULT_LOGIN_MS,
       target: async () => ({
@@ -209,10 +205,6 @@ function connector(
         options: SESSION_OPTIONS,
       }),
     });
-    try {
-      return await work(session);
-    } finally {
-      session.close();
-    }
+    return await work(session);
   };
 }

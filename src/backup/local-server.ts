@@ -39,15 +39,6 @@ export function localSession(task: Task, config: Config): Session {
   });
 }
 
-export function withLocalSession<T>(
-  task: Task,
-  config: Config,
-  work: (session: Session) => Promise<T>,
-): Promise<T> {
-  const session = localSession(task, config);
-  return work(session).finally(() => session.close());
-}
-
 /** pgBackRest has no options for a host or a password, but libpq reads these variables. */
 export async function loginVariables(task: Task, config: Config): Promise<Record<string, string>> {
   const { database, superuser } = postgresOptions(config);

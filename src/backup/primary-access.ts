@@ -1,6 +1,7 @@
-import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
+import { temporaryFolder } from '../base/files.ts';
 import { isReachable } from '../base/net/accepts.ts';
 import { pollUntil } from '../base/wait.ts';
 import { backupFolder } from '../config/backup.ts';
@@ -31,31 +32,27 @@ async function withKey(
   work: (files: KeyFiles, certificate: string) => Promise<void>,
 ): Promise<void> {
   await mkdir(keysFolder(config), { recursive: true, mode: 0o700 });
-  const folder = await mkdtemp(`${keysFolder(config)}/`);
+  await using folder = await temporaryFolder('key-', keysFolder(config));
   const files = {
-    key: join(folder, 'key.pem'),
-    cert: join(folder, 'cert.pem'),
-    ca: join(folder, 'peer.pem'),
+    key: join(folder.path, 'key.pem'),
+    cert: join(folder.path, 'cert.pem'),
+    ca: join(folder.path, 'peer.pem'),
   };
   // Older versions of pgBackRest compare an address with the DNS names only.
   const names =
     host === null
       ? []
       : ['-addext', `subjectAltName=DNS:${host}${isIP(host) ? `,IP:${host}` : ''}`];
-  try {
-    const result = await runChild(task, {
-      file: 'openssl',
-      args: [
-        ...'req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 30'.split(' '),
-        ...['-subj', `/CN=${host === null ? CLIENT_NAME : 'tenure-primary'}`, ...names],
-        ...['-keyout', files.key, '-out', files.cert],
-      ],
-    });
-    if (result.exitCode !== 0) throw new Error(failureOf(result));
-    await work(files, await readFile(files.cert, 'utf8'));
-  } finally {
-    await rm(folder, { recursive: true, force: true });
-  }
+  const result = await runChild(task, {
+    file: 'openssl',
+    args: [
+      ...'req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 30'.split(' '),
+      ...['-subj', `/CN=${host === null ? CLIENT_NAME : 'tenure-primary'}`, ...names],
+      ...['-keyout', files.key, '-out', files.cert],
+    ],
+  });
+  if (result.exitCode !== 0) throw new Error(failureOf(result));
+  await work(files, await readFile(files.cert, 'utf8'));
 }
 
 /** On the replica: runs `work` with the options that describe the primary as pg2. */

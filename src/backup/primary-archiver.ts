@@ -5,7 +5,7 @@ import { pollUntil } from '../base/wait.ts';
 import type { Config } from '../config/config.ts';
 import { DEFAULT_LOGIN_MS, type Session } from '../postgres/sql/session.ts';
 import { type Database, requireCatalog, timelineOf } from './catalog.ts';
-import { withLocalSession } from './local-server.ts';
+import { localSession } from './local-server.ts';
 import { type PgBackRest, sectionOf } from './pgbackrest.ts';
 import type { Kind } from './state.ts';
 import type { Task } from './task.ts';
@@ -48,8 +48,14 @@ async function archiverOf(session: Session): Promise<Archiver> {
   };
 }
 
-export function readArchiver(task: Task, config: Config): Promise<Archiver> {
-  return withLocalSession(task, config, archiverOf);
+export async function readArchiver(task: Task, config: Config): Promise<Archiver> {
+  using session = localSession(task, config);
+  return await archiverOf(session);
+}
+
+async function probeArchiver(task: Task, config: Config, job: Kind): Promise<Archiver | null> {
+  using session = localSession(task, config);
+  return await probe(task, session, job);
 }
 
 /** @param catalog read after `archiver` */
@@ -82,9 +88,9 @@ export async function requireWalInRepository(
   // A file that one of two repositories has missed is copied there later, and a backup waits for that.
   const mayFollow = sectionOf(config).second !== undefined;
   if (mayFollow && job !== 'verify') return;
-  const archiver = await withLocalSession(task, config, (session) =>
-    job === undefined ? archiverOf(session) : probe(task, session, job),
-  );
+  const archiver = await (job === undefined
+    ? readArchiver(task, config)
+    : probeArchiver(task, config, job));
   if (archiver === null || (job === undefined && !archiver.isSinceReload)) return;
   // The repository can change without a reload of PostgreSQL.
   if (job === undefined && Number(archiver.archivedAt) < (await stat(tool.file)).mtimeMs) return;

@@ -1,5 +1,7 @@
 /** The text of a thrown value, which need not be an Error. */
 export function messageOf(error: unknown): string {
+  // `using` throws this when both the work and its disposal fail, and its own message names neither cause.
+  if (error instanceof SuppressedError) return messageOf(error.error);
   return error instanceof Error ? error.message : String(error);
 }
 

@@ -1,8 +1,10 @@
 /** File helpers, including atomic writes that survive a power failure (rule S8). */
+
 import {
   type FileHandle,
   lstat,
   mkdir,
+  mkdtemp,
   open,
   readdir,
   readFile,
@@ -12,20 +14,13 @@ import {
   symlink,
   unlink,
 } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 
 /** Makes the entries of a folder durable: creations, renames, removals. */
 export async function syncFolder(path: string): Promise<void> {
-  await sync(path);
-}
-
-async function sync(path: string): Promise<void> {
-  const handle = await open(path, 'r');
-  try {
-    await handle.sync();
-  } finally {
-    await handle.close();
-  }
+  await using handle = await open(path, 'r');
+  await handle.sync();
 }
 
 /** Temporary file, fsync, rename, fsync of the folder. `mode` is exact, whatever the umask. */
@@ -43,22 +38,14 @@ export async function writeAtomically(
  * content. `mode` is exact, whatever the umask.
  */
 export async function createEmpty(path: string, mode: number): Promise<void> {
-  const handle = await open(path, 'a', mode);
-  try {
-    await handle.chmod(mode);
-  } finally {
-    await handle.close();
-  }
+  await using handle = await open(path, 'a', mode);
+  await handle.chmod(mode);
   await syncFolder(dirname(path));
 }
 
 /** As {@link writeAtomically}, but the rename is only durable once the folder is synced. */
-export async function replaceFile(
-  path: string,
-  text: string | Buffer,
-  mode: number,
-): Promise<void> {
-  await replace(path, text, mode, true);
+export function replaceFile(path: string, text: string | Buffer, mode: number): Promise<void> {
+  return replace(path, text, mode, true);
 }
 
 /**
@@ -120,7 +107,8 @@ export async function writeIfChanged(
 
 /** Makes a file that {@link replaceWithoutSync} has written durable, with its directory entry. */
 export async function syncFile(path: string): Promise<void> {
-  await sync(path);
+  await using handle = await open(path, 'r');
+  await handle.sync();
   await syncFolder(dirname(path));
 }
 
@@ -168,6 +156,18 @@ export async function fileMode(dataDir: string): Promise<number> {
 /** Null when there is no such file. @throws any other error (S4) */
 export async function modeIfThere(path: string): Promise<number | null> {
   return await stat(path).then(({ mode }) => mode & 0o777, unlessMissing);
+}
+
+/**
+ * A new folder with mode 0700, which `await using` deletes with its content. Node's `mkdtempDisposable` fails in a
+ * process whose working directory has been deleted, as a replaced data directory is.
+ */
+export async function temporaryFolder(
+  prefix: string,
+  parent = tmpdir(),
+): Promise<AsyncDisposable & { readonly path: string }> {
+  const path = await mkdtemp(join(parent, prefix));
+  return { path, [Symbol.asyncDispose]: () => rm(path, { recursive: true, force: true }) };
 }
 
 /** Creates a folder and its parents with mode 0700. */

@@ -58,18 +58,14 @@ export class RecordFile {
   async write(text: string): Promise<void> {
     const sequence = this.#sequence + 1;
     const slot = encode({ sequence, text });
-    const handle = await this.#open();
-    try {
-      if ((await handle.stat()).size === 2 * SLOT) {
-        await writeAll(handle, slot, (sequence % 2) * SLOT);
-      } else {
-        await writeAll(handle, Buffer.concat([slot, slot]), 0);
-        await handle.truncate(2 * SLOT);
-        await handle.sync();
-        await syncFolder(dirname(this.#path));
-      }
-    } finally {
-      await handle.close();
+    await using handle = await this.#open();
+    if ((await handle.stat()).size === 2 * SLOT) {
+      await writeAll(handle, slot, (sequence % 2) * SLOT);
+    } else {
+      await writeAll(handle, Buffer.concat([slot, slot]), 0);
+      await handle.truncate(2 * SLOT);
+      await handle.sync();
+      await syncFolder(dirname(this.#path));
     }
     this.#sequence = sequence;
   }

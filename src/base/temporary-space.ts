@@ -1,8 +1,10 @@
 /** Whether this process can use the directory for temporary files. */
-import { mkdtempDisposable, writeFile } from 'node:fs/promises';
+
+import { writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { messageOf } from './errors.ts';
+import { temporaryFolder } from './files.ts';
 
 /** More than a configuration file needs, and more than a file system keeps in the inode. */
 const PROBE_BYTES = 64 * 1024;
@@ -16,7 +18,7 @@ export interface TemporaryFault {
 export async function temporaryFault(): Promise<TemporaryFault | null> {
   const path = tmpdir();
   try {
-    await using folder = await mkdtempDisposable(join(path, 'tenure-probe-'));
+    await using folder = await temporaryFolder('tenure-probe-', path);
     await writeFile(join(folder.path, 'probe'), Buffer.alloc(PROBE_BYTES, 1));
     return null;
   } catch (error) {

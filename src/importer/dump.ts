@@ -3,6 +3,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { escapeIdentifier } from 'pg';
+import { temporaryFolder } from '../base/files.ts';
 import { failureOf, type RunResult, run, runOrThrow } from '../postgres/exec/run.ts';
 import { parseVersion, Tools } from '../postgres/exec/tools.ts';
 import { toolLogin, writePgpass } from '../postgres/sql/conninfo.ts';
@@ -10,7 +11,6 @@ import { type Endpoint, sessionOptions } from './connection.ts';
 import type { Excluded } from './exclusions.ts';
 import type { Job } from './job.ts';
 import { restoreList } from './restore-list.ts';
-import { withScratch } from './scratch.ts';
 import { ToolMessages } from './tool-messages.ts';
 
 type Tool = 'pg_dump' | 'pg_restore';
@@ -57,61 +57,59 @@ export interface RestoreOptions {
 }
 
 /** Dumps the schema to a private file, which `work` can restore in parts. */
-export function withSchema<T>(
+export async function withSchema<T>(
   transfer: Transfer,
   dumpArgs: readonly string[],
   work: (restore: (options: RestoreOptions) => Promise<void>) => Promise<T>,
 ): Promise<T> {
-  return withScratch(async (directory) => {
-    const { job, tools, excluded } = transfer;
-    const file = (name: string): string => join(directory, name);
-    const [archive, contents, list] = [file('schema'), file('contents'), file('list')];
-    const sections = ['--section=pre-data', '--section=post-data'];
-    const args = [...dumpOptions(transfer), ...sections, ...dumpArgs, `--file=${archive}`];
-    requireSuccess(job, [await runTool(transfer, directory, 'pg_dump', args)]);
-    await runOrThrow({
-      file: tools.pg_restore,
-      args: ['--list', '--verbose', `--file=${contents}`, archive],
-      clock: job.clock,
-      signal: job.signal,
-    });
-    await writeFile(list, restoreList(contents, excluded));
-    return await work(async ({ section, tolerated }) => {
-      const options = [
-        ...(section === undefined ? [] : [`--section=${section}`]),
-        ...(tolerated === undefined ? ['--exit-on-error'] : []),
-        '--no-tablespaces',
-        `--use-list=${list}`,
-        archive,
-      ];
-      requireSuccess(job, [
-        await runTool(transfer, directory, 'pg_restore', options, { tolerated }),
-      ]);
-    });
+  await using scratch = await temporaryFolder('tenure-import-');
+  const { job, tools, excluded } = transfer;
+  const file = (name: string): string => join(scratch.path, name);
+  const [archive, contents, list] = [file('schema'), file('contents'), file('list')];
+  const sections = ['--section=pre-data', '--section=post-data'];
+  const args = [...dumpOptions(transfer), ...sections, ...dumpArgs, `--file=${archive}`];
+  requireSuccess(job, [await runTool(transfer, scratch.path, 'pg_dump', args)]);
+  await runOrThrow({
+    file: tools.pg_restore,
+    args: ['--list', '--verbose', `--file=${contents}`, archive],
+    clock: job.clock,
+    signal: job.signal,
+  });
+  await writeFile(list, restoreList(contents, excluded));
+  return await work(async ({ section, tolerated }) => {
+    const options = [
+      ...(section === undefined ? [] : [`--section=${section}`]),
+      ...(tolerated === undefined ? ['--exit-on-error'] : []),
+      '--no-tablespaces',
+      `--use-list=${list}`,
+      archive,
+    ];
+    requireSuccess(job, [
+      await runTool(transfer, scratch.path, 'pg_restore', options, { tolerated }),
+    ]);
   });
 }
 
 /** Streams the rows through a named pipe. */
-export function copyData(transfer: Transfer, dumpArgs: readonly string[]): Promise<void> {
-  return withScratch(async (directory) => {
-    const { job } = transfer;
-    const pipe = join(directory, 'dump');
-    await runOrThrow({ file: 'mkfifo', args: [pipe], clock: job.clock });
-    const failed = new AbortController();
-    const signal = AbortSignal.any([job.signal, failed.signal]);
-    const start = async (tool: Tool, args: readonly string[]): Promise<Outcome> => {
-      const outcome = await runTool(transfer, directory, tool, args, { signal });
-      if (outcome.failure !== null) job.clock.after(GRACE_MS, () => failed.abort());
-      return outcome;
-    };
-    requireSuccess(
-      job,
-      await Promise.all([
-        start('pg_dump', [...dumpOptions(transfer), ...dumpArgs, `--file=${pipe}`]),
-        start('pg_restore', ['--exit-on-error', pipe]),
-      ]),
-    );
-  });
+export async function copyData(transfer: Transfer, dumpArgs: readonly string[]): Promise<void> {
+  await using scratch = await temporaryFolder('tenure-import-');
+  const { job } = transfer;
+  const pipe = join(scratch.path, 'dump');
+  await runOrThrow({ file: 'mkfifo', args: [pipe], clock: job.clock });
+  const failed = new AbortController();
+  const signal = AbortSignal.any([job.signal, failed.signal]);
+  const start = async (tool: Tool, args: readonly string[]): Promise<Outcome> => {
+    const outcome = await runTool(transfer, scratch.path, tool, args, { signal });
+    if (outcome.failure !== null) job.clock.after(GRACE_MS, () => failed.abort());
+    return outcome;
+  };
+  requireSuccess(
+    job,
+    await Promise.all([
+      start('pg_dump', [...dumpOptions(transfer), ...dumpArgs, `--file=${pipe}`]),
+      start('pg_restore', ['--exit-on-error', pipe]),
+    ]),
+  );
 }
 
 function dumpOptions({ snapshot, excluded }: Transfer): string[] {

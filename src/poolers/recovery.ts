@@ -115,29 +115,25 @@ export class Recovery {
     const endpoint = await this.#endpointOf(stored);
     if (endpoint === undefined) return;
     const expected = this.#isInherited(stored);
-    const pooler = new PgBouncer(context.clock, endpoint);
-    try {
-      // A member that cannot reach the pooler leaves the marker to the others.
-      await pooler.databases();
-      const pause = new Pause(context, this.#markers, pooler, marker, key);
-      // Without etcd several members may send RESUME, which is better than none.
-      if (!(await pause.claim(modRevision).catch(() => true))) {
-        await this.#markers.read();
-        return;
-      }
-      context.log(
-        expected ? 'info' : 'warning',
-        `resuming pooler ${marker.pooler}, which ${marker.member} left paused`,
-      );
-      const deadline = new AbortController();
-      const routeMs = this.#followsSwitch() ? context.settings().pauseTimeoutMs : ROUTE_MS;
-      const cancel = context.clock.after(routeMs, () => deadline.abort());
-      await waitForPrimary(context, deadline.signal);
-      await this.finish(pause, deadline.signal);
-      cancel();
-    } finally {
-      pooler.close();
+    using pooler = new PgBouncer(context.clock, endpoint);
+    // A member that cannot reach the pooler leaves the marker to the others.
+    await pooler.databases();
+    const pause = new Pause(context, this.#markers, pooler, marker, key);
+    // Without etcd several members may send RESUME, which is better than none.
+    if (!(await pause.claim(modRevision).catch(() => true))) {
+      await this.#markers.read();
+      return;
     }
+    context.log(
+      expected ? 'info' : 'warning',
+      `resuming pooler ${marker.pooler}, which ${marker.member} left paused`,
+    );
+    const deadline = new AbortController();
+    const routeMs = this.#followsSwitch() ? context.settings().pauseTimeoutMs : ROUTE_MS;
+    const cancel = context.clock.after(routeMs, () => deadline.abort());
+    await waitForPrimary(context, deadline.signal);
+    await this.finish(pause, deadline.signal);
+    cancel();
   }
 
   /** Only a configured pooler gets the password, whatever address a marker names. */

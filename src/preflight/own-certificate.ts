@@ -2,6 +2,7 @@
  * Checks before startup that members can reach each other over HTTPS. Patroni does not verify the address in a
  * certificate, so a wrong one may have gone unnoticed. Both sides of the handshake run in this process.
  */
+import { once } from 'node:events';
 import { duplexPair } from 'node:stream';
 import { connect, TLSSocket } from 'node:tls';
 import { RealClock, within } from '../base/clock.ts';
@@ -29,11 +30,7 @@ export async function ownCertificateWarnings(
   server.on('error', () => undefined);
   const client = connect({ ...material, socket: theirs, host: restapi.connect_address.host });
   try {
-    const secured = new Promise<void>((resolve, reject) => {
-      client.once('secureConnect', resolve);
-      client.once('error', reject);
-    });
-    await within(new RealClock(), HANDSHAKE_MS, 'a TLS handshake', secured);
+    await within(new RealClock(), HANDSHAKE_MS, 'a TLS handshake', once(client, 'secureConnect'));
     return [];
   } catch (error) {
     return [

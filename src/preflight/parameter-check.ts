@@ -1,9 +1,10 @@
 /** Asks the PostgreSQL installed on this machine about parameters, for `--validate-config` and `edit-config`. */
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { RealClock } from '../base/clock.ts';
 import { messageOf } from '../base/errors.ts';
+import { temporaryFolder } from '../base/files.ts';
 import { valueAt } from '../base/objects.ts';
 import {
   type Parameter,
@@ -58,24 +59,25 @@ async function findPostgres(section: unknown): Promise<string> {
 }
 
 async function dryRun(postgres: string, parameters: readonly Parameter[]): Promise<string[]> {
-  const dataDir = await mkdtemp(join(tmpdir(), 'tenure-check-'));
-  try {
-    const rejected = await findRejectedSettings(
-      { clock: new RealClock(), postgres, dataDir, path: join(dataDir, 'postgresql.conf') },
-      (left) =>
-        parameters
-          .filter(({ name }) => !left.has(name.toLowerCase()))
-          .map(({ name, value }) => `${settingLine(name, value)}\n`)
-          .join(''),
-      new Set(parameters.map(({ name }) => name.toLowerCase())),
-    );
-    return parameters.flatMap((parameter) => {
-      const why = rejected.get(parameter.name.toLowerCase());
-      return why === undefined
-        ? []
-        : [parameterWarning(parameter, `${why} (checked with ${postgres})`)];
-    });
-  } finally {
-    await rm(dataDir, { recursive: true, force: true });
-  }
+  await using dataDir = await temporaryFolder('tenure-check-');
+  const rejected = await findRejectedSettings(
+    {
+      clock: new RealClock(),
+      postgres,
+      dataDir: dataDir.path,
+      path: join(dataDir.path, 'postgresql.conf'),
+    },
+    (left) =>
+      parameters
+        .filter(({ name }) => !left.has(name.toLowerCase()))
+        .map(({ name, value }) => `${settingLine(name, value)}\n`)
+        .join(''),
+    new Set(parameters.map(({ name }) => name.toLowerCase())),
+  );
+  return parameters.flatMap((parameter) => {
+    const why = rejected.get(parameter.name.toLowerCase());
+    return why === undefined
+      ? []
+      : [parameterWarning(parameter, `${why} (checked with ${postgres})`)];
+  });
 }

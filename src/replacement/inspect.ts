@@ -4,7 +4,7 @@ import { dirname } from 'node:path';
 import { readProcess } from '../base/proc.ts';
 import type { Parts } from '../postgres/parts.ts';
 import { isMountPoint, mountBelow, renameRefusal } from '../postgres/provision/mounts.ts';
-import { localSession } from '../postgres/sql/local-session.ts';
+import { ownSession } from '../postgres/sql/local-session.ts';
 
 const CONTAINER_INITS = ['tini', 'docker-init', 'dumb-init', 'catatonit'];
 const QUERY_MS = 120_000;
@@ -12,13 +12,9 @@ const SETTINGS = '-c statement_timeout=0 -c search_path=pg_catalog';
 
 /** Runs a query that returns one row on the local server. */
 export async function select<Row>(parts: Parts, sql: string, database?: string): Promise<Row> {
-  const session = localSession(parts, () => undefined, SETTINGS, database);
-  try {
-    const [row] = await session.query(`SELECT to_json(q)::text AS json FROM (${sql}) q`, QUERY_MS);
-    return JSON.parse(row?.json ?? '');
-  } finally {
-    session.close();
-  }
+  using session = ownSession(parts, SETTINGS, database);
+  const [row] = await session.query(`SELECT to_json(q)::text AS json FROM (${sql}) q`, QUERY_MS);
+  return JSON.parse(row?.json ?? '');
 }
 
 /** The daemon is a container's main process. A container with systemd is managed like a machine. */

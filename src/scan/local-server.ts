@@ -1,7 +1,7 @@
 /** The member's own server, as the scan queries it. */
 import { pollUntil } from '../base/wait.ts';
 import type { Parts } from '../postgres/parts.ts';
-import { localSession } from '../postgres/sql/local-session.ts';
+import { ownSession } from '../postgres/sql/local-session.ts';
 import { type Row, type Session, sqlState } from '../postgres/sql/session.ts';
 import type { Server } from './catalog.ts';
 
@@ -24,7 +24,7 @@ export function localServer(parts: Parts): Server {
     const kept = idle.get(database);
     idle.delete(database);
     kept?.cancel();
-    const session = kept?.session ?? localSession(parts, () => undefined, SETTINGS, database);
+    const session = kept?.session ?? ownSession(parts, SETTINGS, database);
     const timeoutMs = sql === 'CHECKPOINT' ? CHECKPOINT_MS : QUERY_MS;
     const rows = await session
       .query(sql, timeoutMs, { patienceMs: LOGIN_MS })

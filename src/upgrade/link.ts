@@ -277,9 +277,8 @@ async function linkRelations(
 }
 
 async function readLocal(path: string, at: number, bytes: number): Promise<Buffer> {
-  const file = await open(path);
-  const read = file.read(Buffer.alloc(bytes), 0, bytes, at);
-  return (await read.finally(() => file.close())).buffer;
+  await using file = await open(path);
+  return (await file.read(Buffer.alloc(bytes), 0, bytes, at)).buffer;
 }
 
 /**
@@ -312,14 +311,10 @@ async function copyFiles(folder: string, manifest: Manifest, mode: number, ask: 
   };
   for (const [name, bytes, size] of manifest.copied) {
     // Exclusive, so that no linked file can be overwritten.
-    const file = await open(join(folder, name), 'wx', mode);
-    try {
-      if (mode !== 0o600) await file.chmod(mode);
-      await fill(file, bytes);
-      if (size > bytes) await file.truncate(size);
-    } finally {
-      await file.close();
-    }
+    await using file = await open(join(folder, name), 'wx', mode);
+    if (mode !== 0o600) await file.chmod(mode);
+    await fill(file, bytes);
+    if (size > bytes) await file.truncate(size);
   }
   if (checksum !== manifest.checksum) throw damaged;
 }

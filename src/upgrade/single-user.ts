@@ -30,16 +30,12 @@ export async function runSingleUser(
   const script = join(dirname(folder), 'statements.sql');
   const given = Object.entries({ ...settings, ...SESSION }).map((pair) => `--${pair.join('=')}`);
   await writeFile(script, `${statements.join('\n')}\n`);
-  const input = await open(script);
-  try {
-    await deleteFile(script, parts.log);
-    const { stdout } = await runIn(work, dirname(folder), {
-      file: toolsIn(parts, binDir).find('postgres', version),
-      args: ['--single', '-D', folder, ...given, ...privateArguments(version), '--', database],
-      stdin: input.fd,
-    });
-    return stdout;
-  } finally {
-    await input.close();
-  }
+  await using input = await open(script);
+  await deleteFile(script, parts.log);
+  const { stdout } = await runIn(work, dirname(folder), {
+    file: toolsIn(parts, binDir).find('postgres', version),
+    args: ['--single', '-D', folder, ...given, ...privateArguments(version), '--', database],
+    stdin: input.fd,
+  });
+  return stdout;
 }

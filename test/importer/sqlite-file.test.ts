@@ -1,23 +1,22 @@
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { expect, it } from 'vitest';
-import { withScratch } from '../../src/importer/scratch.ts';
+import { temporaryFolder } from '../../src/base/files.ts';
 import { SqliteFile } from '../../src/importer/sqlite/file.ts';
 
 const { signal } = new AbortController();
 
-function typeOf(column: string, values: string, afterOpening = '') {
-  return withScratch(async (directory) => {
-    const path = join(directory, 'source.sqlite');
-    const db = new DatabaseSync(path);
-    db.exec(
-      `PRAGMA synchronous = OFF; PRAGMA journal_mode = WAL; CREATE TABLE t (${column}); INSERT INTO t VALUES ${values}`,
-    );
-    const file = new SqliteFile(path, signal);
-    db.exec(afterOpening);
-    db.close();
-    return (await file.tables().finally(() => file.close()))[0]?.columns[0]?.type.name;
-  });
+async function typeOf(column: string, values: string, afterOpening = '') {
+  await using scratch = await temporaryFolder('tenure-import-');
+  const path = join(scratch.path, 'source.sqlite');
+  const db = new DatabaseSync(path);
+  db.exec(
+    `PRAGMA synchronous = OFF; PRAGMA journal_mode = WAL; CREATE TABLE t (${column}); INSERT INTO t VALUES ${values}`,
+  );
+  const file = new SqliteFile(path, signal);
+  db.exec(afterOpening);
+  db.close();
+  return (await file.tables().finally(() => file.close()))[0]?.columns[0]?.type.name;
 }
 
 it.each([

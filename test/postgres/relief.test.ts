@@ -9,7 +9,7 @@ import { checkpointServer } from '../../src/postgres/process/checkpoint.ts';
 import { Relief } from '../../src/postgres/reserve/relief.ts';
 
 const query = vi.hoisted(() => vi.fn());
-vi.mock('../../src/postgres/sql/local-session.ts', () => ({ localSession: () => ({ query }) }));
+vi.mock('../../src/postgres/sql/local-session.ts', () => ({ ownSession: () => ({ query }) }));
 vi.mock('../../src/postgres/process/checkpoint.ts');
 vi.mock('../../src/postgres/archive/archiver.ts');
 beforeEach(() => void vi.clearAllMocks());

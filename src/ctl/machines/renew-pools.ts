@@ -86,50 +86,46 @@ async function renewOn(
   host: string,
   { dbname, timeout }: RenewPoolsOptions,
 ): Promise<Outcome> {
-  const admin = pgbouncerConsole(machine, host);
-  try {
-    // A database has several entries if it has a read route.
-    const entries = await admin.show('DATABASES');
-    const isChosen = (name: string): boolean =>
-      dbname === undefined
-        ? !isOwnName(name)
-        : (entries.find((one) => one.name === name)?.database ?? name) === dbname;
-    const stale = await awaitStalePasswords(machine, host, isChosen);
-    const chosen = (await admin.show('SERVERS')).filter((one) => isChosen(one.database ?? ''));
-    const names = [...new Set(chosen.flatMap(({ database }) => database ?? []))];
-    if (!stale.known && names.length > 0)
-      return {
-        isComplete: false,
-        text: `nothing was renewed, because ${stale.why}; ${UNKNOWN_RISK}`,
-      };
-    const stalePools = stale.known ? stale.value : [];
-    const leftOut = await reconnect(admin, names, stale, LOGINS_MS);
-    const isRenewed = ({ database }: Row): boolean =>
-      isChosen(database ?? '') && !leftOut.includes(database ?? '');
-    const servers = chosen.filter(isRenewed);
-    const left = await pollUntil(
-      clock,
-      { limitMs: 1000 * timeout },
-      async () =>
-        (await admin.show('SERVERS')).filter((one) => isRenewed(one) && one.close_needed === '1'),
-      (rows) => rows.length === 0,
-    );
-    const remarks = [
-      ...[...Map.groupBy(left, ({ user, database }) => `${user} in ${database}`)].map(
-        ([pool, rows]) =>
-          `${pool} still has ${rows.length} in a transaction or session, which PgBouncer replaces afterwards`,
-      ),
-      ...leftOut
-        .filter((name) => !stalePools.some(({ database }) => database === name))
-        .map((name) => `${name} was left out, because a login to the server does not end`),
-      ...stalePools.map(
-        ({ database, role }) =>
-          `${database} was left out, because no client has logged in as ${role} since its password was set; see tenurectl doctor`,
-      ),
-    ];
-    const renewed = `server connections renewed: ${Math.max(0, servers.length - left.length)}`;
-    return { isComplete: remarks.length === 0, text: [renewed, ...remarks].join('; ') };
-  } finally {
-    admin.close();
-  }
+  using admin = pgbouncerConsole(machine, host);
+  // A database has several entries if it has a read route.
+  const entries = await admin.show('DATABASES');
+  const isChosen = (name: string): boolean =>
+    dbname === undefined
+      ? !isOwnName(name)
+      : (entries.find((one) => one.name === name)?.database ?? name) === dbname;
+  const stale = await awaitStalePasswords(machine, host, isChosen);
+  const chosen = (await admin.show('SERVERS')).filter((one) => isChosen(one.database ?? ''));
+  const names = [...new Set(chosen.flatMap(({ database }) => database ?? []))];
+  if (!stale.known && names.length > 0)
+    return {
+      isComplete: false,
+      text: `nothing was renewed, because ${stale.why}; ${UNKNOWN_RISK}`,
+    };
+  const stalePools = stale.known ? stale.value : [];
+  const leftOut = await reconnect(admin, names, stale, LOGINS_MS);
+  const isRenewed = ({ database }: Row): boolean =>
+    isChosen(database ?? '') && !leftOut.includes(database ?? '');
+  const servers = chosen.filter(isRenewed);
+  const left = await pollUntil(
+    clock,
+    { limitMs: 1000 * timeout },
+    async () =>
+      (await admin.show('SERVERS')).filter((one) => isRenewed(one) && one.close_needed === '1'),
+    (rows) => rows.length === 0,
+  );
+  const remarks = [
+    ...[...Map.groupBy(left, ({ user, database }) => `${user} in ${database}`)].map(
+      ([pool, rows]) =>
+        `${pool} still has ${rows.length} in a transaction or session, which PgBouncer replaces afterwards`,
+    ),
+    ...leftOut
+      .filter((name) => !stalePools.some(({ database }) => database === name))
+      .map((name) => `${name} was left out, because a login to the server does not end`),
+    ...stalePools.map(
+      ({ database, role }) =>
+        `${database} was left out, because no client has logged in as ${role} since its password was set; see tenurectl doctor`,
+    ),
+  ];
+  const renewed = `server connections renewed: ${Math.max(0, servers.length - left.length)}`;
+  return { isComplete: remarks.length === 0, text: [renewed, ...remarks].join('; ') };
 }

@@ -102,22 +102,18 @@ async function lastLinesOf(paths: readonly string[], bytes = LOG_BYTES): Promise
   const files: string[][] = [];
   let room = bytes;
   for (const path of paths) {
-    const file = room > 0 ? await open(path).catch(unlessMissing) : null;
+    await using file = room > 0 ? await open(path).catch(unlessMissing) : null;
     if (file === null) continue;
-    try {
-      const { size } = await file.stat();
-      const length = Math.min(size, room);
-      const { buffer } = await file.read(Buffer.alloc(length), 0, length, size - length);
-      files.unshift(
-        buffer
-          .toString()
-          .split('\n')
-          .slice(length < size ? 1 : 0, -1),
-      );
-      room -= length;
-    } finally {
-      await file.close();
-    }
+    const { size } = await file.stat();
+    const length = Math.min(size, room);
+    const { buffer } = await file.read(Buffer.alloc(length), 0, length, size - length);
+    files.unshift(
+      buffer
+        .toString()
+        .split('\n')
+        .slice(length < size ? 1 : 0, -1),
+    );
+    room -= length;
   }
   return files.flat();
 }

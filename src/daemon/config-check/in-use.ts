@@ -1,7 +1,7 @@
 /** Compares lowered settings with what the server holds. A trial start cannot, because its directory is empty. */
 import { controlledSettings } from '../../postgres/conf/commandline.ts';
 import type { Parts } from '../../postgres/parts.ts';
-import { withOwnSession } from '../../postgres/sql/local-session.ts';
+import { ownSession } from '../../postgres/sql/local-session.ts';
 
 const QUERY_MS = 3000;
 const NAMED = 5;
@@ -87,17 +87,16 @@ export async function exceededLimits(
     ({ setting, allows }) => allows(next[setting] ?? '') < allows(old[setting] ?? ''),
   );
   if (lowered.length === 0) return [];
-  return await withOwnSession(parts, '-c search_path=pg_catalog', async (session) => {
-    const problems: string[] = [];
-    for (const { setting, allows, objects, sql, effect } of lowered) {
-      const names = (await session.query(`${sql} ORDER BY 1`, QUERY_MS)).flatMap(Object.values);
-      if (names.length <= allows(next[setting] ?? '')) continue;
-      const shown = [...names.slice(0, NAMED), ...(names.length > NAMED ? ['...'] : [])];
-      const count = names.length === 1 ? `1 ${objects.slice(0, -1)}` : `${names.length} ${objects}`;
-      problems.push(
-        `${effect ?? 'PostgreSQL could not start again'} with ${setting} = ${next[setting]}, because the server has ${count} (${shown.join(', ')})`,
-      );
-    }
-    return problems;
-  });
+  using session = ownSession(parts, '-c search_path=pg_catalog');
+  const problems: string[] = [];
+  for (const { setting, allows, objects, sql, effect } of lowered) {
+    const names = (await session.query(`${sql} ORDER BY 1`, QUERY_MS)).flatMap(Object.values);
+    if (names.length <= allows(next[setting] ?? '')) continue;
+    const shown = [...names.slice(0, NAMED), ...(names.length > NAMED ? ['...'] : [])];
+    const count = names.length === 1 ? `1 ${objects.slice(0, -1)}` : `${names.length} ${objects}`;
+    problems.push(
+      `${effect ?? 'PostgreSQL could not start again'} with ${setting} = ${next[setting]}, because the server has ${count} (${shown.join(', ')})`,
+    );
+  }
+  return problems;
 }

@@ -4,7 +4,7 @@ import type { Parts } from '../../postgres/parts.ts';
 import { LIBRARIES } from '../../postgres/requirements/collations.ts';
 import { mayMismatch } from '../../postgres/sql/collations.ts';
 import { HAS_MARKS } from '../../postgres/sql/index-marks.ts';
-import { withOwnSession } from '../../postgres/sql/local-session.ts';
+import { ownSession } from '../../postgres/sql/local-session.ts';
 import { type Maintenance, REBUILD_LOCK } from '../../postgres/sql/maintenance.ts';
 import { localMaintenance, MAINTENANCE_SETTINGS } from '../../postgres/sql/maintenance-session.ts';
 import {
@@ -60,23 +60,18 @@ export interface Repair {
  * @returns the databases that could not be read
  * @throws Error the server does not answer, or a catalog cannot be changed
  */
-export function repairIndexes(repair: Repair): Promise<string[]> {
+export async function repairIndexes(repair: Repair): Promise<string[]> {
   const { classid, objid } = REBUILD_LOCK;
-  const settings = `${MAINTENANCE_SETTINGS} -c search_path=pg_catalog`;
-  return withOwnSession(repair.parts, settings, async (session) => {
-    await session.query(`SELECT pg_try_advisory_lock_shared(${classid}, ${objid})`, QUERY_MS);
-    const [row] = await session.query(
-      `SELECT to_json(q)::text AS json FROM (${SERVER}) q`,
-      QUERY_MS,
-    );
-    const server: Server = JSON.parse(row?.json ?? '');
-    const { found, unread } = await survey(repair, server);
-    if (found.size > 0) await session.query(END_EARLIER_REBUILD, QUERY_MS);
-    await withdraw(repair, server, found);
-    if (!repair.isLeftToUpgrade())
-      for (const name of found.keys()) await rebuildWithdrawn(repair, server, name);
-    return unread;
-  });
+  using session = ownSession(repair.parts, `${MAINTENANCE_SETTINGS} -c search_path=pg_catalog`);
+  await session.query(`SELECT pg_try_advisory_lock_shared(${classid}, ${objid})`, QUERY_MS);
+  const [row] = await session.query(`SELECT to_json(q)::text AS json FROM (${SERVER}) q`, QUERY_MS);
+  const server: Server = JSON.parse(row?.json ?? '');
+  const { found, unread } = await survey(repair, server);
+  if (found.size > 0) await session.query(END_EARLIER_REBUILD, QUERY_MS);
+  await withdraw(repair, server, found);
+  if (!repair.isLeftToUpgrade())
+    for (const name of found.keys()) await rebuildWithdrawn(repair, server, name);
+  return unread;
 }
 
 async function survey(

@@ -1,10 +1,11 @@
 /** The import of an SQLite file. */
+
 import { escapeIdentifier as quote } from 'pg';
+import { temporaryFolder } from '../../base/files.ts';
 import { type Comparison, compare, digestOf } from '../compare.ts';
 import type { Connection } from '../connection.ts';
 import type { Job } from '../job.ts';
 import type { ImportRequest } from '../request.ts';
-import { withScratch } from '../scratch.ts';
 import { beginSnapshot } from '../tables.ts';
 import type { Target } from '../target.ts';
 import { fillTables } from './data-only.ts';
@@ -34,12 +35,11 @@ export async function importSqlite(
   )
     throw new Error(`role ${quote(owner)} does not exist in the cluster; create it first`);
   await checkPgloader(job, target.admin.endpoint);
-  await withScratch(async (directory) => {
-    const staged = await reading(job, request, (file, tables) =>
-      prepare(job, request, target, { file, found: tables, directory }),
-    );
-    if (staged !== null) await create(job, owner, target, staged);
-  });
+  await using scratch = await temporaryFolder('tenure-import-');
+  const staged = await reading(job, request, (file, tables) =>
+    prepare(job, request, target, { file, found: tables, directory: scratch.path }),
+  );
+  if (staged !== null) await create(job, owner, target, staged);
 }
 
 async function reading<T>(

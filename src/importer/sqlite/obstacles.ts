@@ -42,21 +42,17 @@ export function mergedKeys(
   if (!key.some(mayMerge)) return [];
   const isIn = async (file: SqliteFile): Promise<boolean> => {
     // Without a name, SQLite uses a temporary file once its cache is full.
-    const seen = new DatabaseSync('');
-    try {
-      seen.exec('CREATE TABLE keys (hash PRIMARY KEY) WITHOUT ROWID; BEGIN');
-      const add = seen.prepare('INSERT OR IGNORE INTO keys VALUES (?)');
-      const expressions = [`(${predicate}) IS TRUE`, ...key.map(({ name }) => quote(name))];
-      let found = false;
-      await file.scan(table.name, expressions, ([selected, ...values]) => {
-        if (found || !selected || values.includes(null)) return;
-        const converted = key.map(({ type }, at) => type.compared(values[at] ?? ''));
-        found = add.run(hash('sha256', JSON.stringify(converted), 'buffer')).changes === 0;
-      });
-      return found;
-    } finally {
-      seen.close();
-    }
+    using seen = new DatabaseSync('');
+    seen.exec('CREATE TABLE keys (hash PRIMARY KEY) WITHOUT ROWID; BEGIN');
+    const add = seen.prepare('INSERT OR IGNORE INTO keys VALUES (?)');
+    const expressions = [`(${predicate}) IS TRUE`, ...key.map(({ name }) => quote(name))];
+    let found = false;
+    await file.scan(table.name, expressions, ([selected, ...values]) => {
+      if (found || !selected || values.includes(null)) return;
+      const converted = key.map(({ type }, at) => type.compared(values[at] ?? ''));
+      found = add.run(hash('sha256', JSON.stringify(converted), 'buffer')).changes === 0;
+    });
+    return found;
   };
   return [{ outcome: 'is not imported (some of its values are equal in the new types)', isIn }];
 }

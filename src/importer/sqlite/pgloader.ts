@@ -50,49 +50,45 @@ export async function stage(
   tables: readonly SqliteTable[],
   directory: string,
 ): Promise<StagedTable[]> {
-  const staging = new DatabaseSync(join(directory, STAGING_FILE));
-  try {
-    staging.exec('PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; BEGIN');
-    const staged: StagedTable[] = [];
-    for (const [index, table] of tables.entries()) {
-      const { name, columns } = table;
-      const loaded = generationsOf(table).map((expression) => expression === null);
-      const stored = columns.flatMap((_, at) => (loaded[at] ? `${stagingName(at)} text` : []));
-      staging.exec(`CREATE TABLE ${stagingName(index)} (${stored.join()})`);
-      const insert = staging.prepare(
-        `INSERT INTO ${stagingName(index)} VALUES (${stored.map(() => '?').join()})`,
-      );
-      const digest = { rows: 0n, sum: 0n };
-      let widestRow = 1;
-      await file.scan(
-        name,
-        columns.map((column) => escapeIdentifier(column.name)),
-        (row) => {
-          const inputs: (string | null)[] = [];
-          const compared: (string | null)[] = [];
-          for (const [at, { type }] of columns.entries()) {
-            const value = row[at] ?? null;
-            if (loaded[at]) inputs.push(value === null ? null : inputText(type, value));
-            // A generated zero has no sign in PostgreSQL; see generationsOf.
-            const expected = value === 0 && !loaded[at] ? 0 : value;
-            compared.push(expected === null ? null : type.compared(expected));
-          }
-          insert.run(...inputs);
-          digest.rows += 1n;
-          digest.sum += rowHash(JSON.stringify(compared));
-          widestRow = Math.max(
-            widestRow,
-            inputs.reduce((sum, text) => sum + (text?.length ?? 0), 0),
-          );
-        },
-      );
-      staged.push({ ...table, digest, widestRow });
-    }
-    staging.exec('COMMIT');
-    return staged;
-  } finally {
-    staging.close();
+  using staging = new DatabaseSync(join(directory, STAGING_FILE));
+  staging.exec('PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; BEGIN');
+  const staged: StagedTable[] = [];
+  for (const [index, table] of tables.entries()) {
+    const { name, columns } = table;
+    const loaded = generationsOf(table).map((expression) => expression === null);
+    const stored = columns.flatMap((_, at) => (loaded[at] ? `${stagingName(at)} text` : []));
+    staging.exec(`CREATE TABLE ${stagingName(index)} (${stored.join()})`);
+    const insert = staging.prepare(
+      `INSERT INTO ${stagingName(index)} VALUES (${stored.map(() => '?').join()})`,
+    );
+    const digest = { rows: 0n, sum: 0n };
+    let widestRow = 1;
+    await file.scan(
+      name,
+      columns.map((column) => escapeIdentifier(column.name)),
+      (row) => {
+        const inputs: (string | null)[] = [];
+        const compared: (string | null)[] = [];
+        for (const [at, { type }] of columns.entries()) {
+          const value = row[at] ?? null;
+          if (loaded[at]) inputs.push(value === null ? null : inputText(type, value));
+          // A generated zero has no sign in PostgreSQL; see generationsOf.
+          const expected = value === 0 && !loaded[at] ? 0 : value;
+          compared.push(expected === null ? null : type.compared(expected));
+        }
+        insert.run(...inputs);
+        digest.rows += 1n;
+        digest.sum += rowHash(JSON.stringify(compared));
+        widestRow = Math.max(
+          widestRow,
+          inputs.reduce((sum, text) => sum + (text?.length ?? 0), 0),
+        );
+      },
+    );
+    staged.push({ ...table, digest, widestRow });
   }
+  staging.exec('COMMIT');
+  return staged;
 }
 
 export async function load(

@@ -75,19 +75,15 @@ export class ReadRoutes {
     const { stalePasswords } = this.#pools;
     if (!stalePasswords.known) return;
     if ((areAllDue || this.#left.length > 0) && processesOf(layout, 'pgbouncer').length > 0) {
-      const admin = pgbouncerConsole(this.#machine);
-      try {
-        const due = (await admin.show('DATABASES'))
-          .filter(
-            (one) =>
-              one.port === String(ports.replicas) || one.host === queueHosts(this.#machine).reads,
-          )
-          .flatMap(({ name, current_connections: open }) => (name && open !== '0' ? name : []))
-          .filter((name) => areAllDue || this.#left.includes(name));
-        this.#left = await reconnect(admin, due, stalePasswords);
-      } finally {
-        admin.close();
-      }
+      using admin = pgbouncerConsole(this.#machine);
+      const due = (await admin.show('DATABASES'))
+        .filter(
+          (one) =>
+            one.port === String(ports.replicas) || one.host === queueHosts(this.#machine).reads,
+        )
+        .flatMap(({ name, current_connections: open }) => (name && open !== '0' ? name : []))
+        .filter((name) => areAllDue || this.#left.includes(name));
+      this.#left = await reconnect(admin, due, stalePasswords);
     }
     this.#followed = servers;
   }

@@ -34,17 +34,13 @@ export async function withoutHandshakes(
   signal: () => Promise<void>,
 ): Promise<void> {
   if (processesOf(machine.layout, 'pgbouncer').length === 0) return await signal();
-  const admin = pgbouncerConsole(machine);
-  try {
-    if (!(await admin.version().then(Boolean, () => false))) return await signal();
-    await protect(machine.layout, admin, async () => {
-      await signal();
-      // PgBouncer may answer the first query before it handles the signal.
-      for (const _ of [1, 2]) await admin.show('VERSION');
-    });
-  } finally {
-    admin.close();
-  }
+  using admin = pgbouncerConsole(machine);
+  if (!(await admin.version().then(Boolean, () => false))) return await signal();
+  await protect(machine.layout, admin, async () => {
+    await signal();
+    // PgBouncer may answer the first query before it handles the signal.
+    for (const _ of [1, 2]) await admin.show('VERSION');
+  });
 }
 
 async function protect(

@@ -55,11 +55,10 @@ export async function readEtcdAt(
   { layout, ports, scope }: Machine,
   address: string,
 ): Promise<{ readonly notices: Signed[]; readonly hasElected: boolean } | null> {
-  let etcd: EtcdAdmin | undefined;
   try {
     const { store, namespace } = loadClientFile(layout.machine);
     const keys = keysOf(namespace, scope);
-    etcd = new EtcdAdmin({ ...store, urls: [httpsUrl(address, ports.etcdClient)] }, clock);
+    using etcd = new EtcdAdmin({ ...store, urls: [httpsUrl(address, ports.etcdClient)] }, clock);
     const { kvs } = await etcd.read(keys.prefix, false);
     return {
       notices: parseNotices(kvs.find(({ key }) => key === machinesKey(keys))?.value ?? ''),
@@ -67,8 +66,6 @@ export async function readEtcdAt(
     };
   } catch {
     return null;
-  } finally {
-    etcd?.close();
   }
 }
 

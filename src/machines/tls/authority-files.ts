@@ -1,8 +1,15 @@
 /** ca.crt, and the directory tls/next. The first certificate in ca.crt is always that of ca.key. */
+
 import { X509Certificate } from 'node:crypto';
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
-import { makePrivateFolder, readIfThere, syncFolder, writeAtomically } from '../../base/files.ts';
+import {
+  makePrivateFolder,
+  readIfThere,
+  syncFolder,
+  temporaryFolder,
+  writeAtomically,
+} from '../../base/files.ts';
 import type { Layout } from '../layout.ts';
 import { deleteNextKeys } from '../rotation/local-state.ts';
 import { type Authority, trustedBy } from '../rotation/record.ts';
@@ -94,15 +101,11 @@ export async function newAuthority(
   { layout, scope }: Pick<Machine, 'layout' | 'scope'>,
   id: number,
 ): Promise<{ certificate: string; key: string }> {
-  const folder = await mkdtemp(join(layout.lib, 'signing-'));
-  try {
-    const made = nextLayout(layout, folder);
-    await createAuthority(made, scope, `Tenure CA ${id}`);
-    return {
-      certificate: await readFile(made.caCert, 'utf8'),
-      key: await readFile(made.caKey, 'utf8'),
-    };
-  } finally {
-    await rm(folder, { recursive: true, force: true });
-  }
+  await using folder = await temporaryFolder('signing-', layout.lib);
+  const made = nextLayout(layout, folder.path);
+  await createAuthority(made, scope, `Tenure CA ${id}`);
+  return {
+    certificate: await readFile(made.caCert, 'utf8'),
+    key: await readFile(made.caKey, 'utf8'),
+  };
 }

@@ -1,9 +1,10 @@
 /** The cluster's CA and the machines' certificates, made by the openssl program. */
+
 import { generateKeyPairSync, X509Certificate } from 'node:crypto';
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { readFile, writeFile } from 'node:fs/promises';
 import { isIPv4 } from 'node:net';
 import { join } from 'node:path';
-import { exists, writeAtomically } from '../../base/files.ts';
+import { exists, temporaryFolder, writeAtomically } from '../../base/files.ts';
 import { validFromMs } from '../../base/net/certificates.ts';
 import type { Layout } from '../layout.ts';
 import { clusterClock } from '../system/cluster-clock.ts';
@@ -150,13 +151,13 @@ interface Signing {
 
 /** Uses `openssl ca` with a throwaway database, because `openssl x509` counts in whole days before version 3.4. */
 export async function sign(layout: AuthorityFiles, signing: Signing): Promise<string> {
-  const folder = await mkdtemp(join(layout.lib, 'signing-'));
-  const file = (name: string): string => join(folder, name);
+  await using folder = await temporaryFolder('signing-', layout.lib);
+  const file = (name: string): string => join(folder.path, name);
   const config = `[ca]
 default_ca = tenure
 [tenure]
 database = ${file('index')}
-new_certs_dir = ${folder}
+new_certs_dir = ${folder.path}
 rand_serial = yes
 default_md = sha256
 policy = policy
@@ -172,17 +173,13 @@ ${signing.extensions.join('\n')}
   const now = clusterClock.wall().getTime();
   const lifetimeMs = signing.seconds * 1000;
   const time = (ms: number): string => new Date(ms).toISOString().replace(/[-:T]|\.\d+/g, '');
-  try {
-    await writeFile(file('index'), '');
-    await writeFile(file('config'), config);
-    await writeFile(file('request'), signing.request);
-    return await output(
-      'openssl',
-      ...['ca', '-batch', '-notext', '-config', file('config'), '-in', file('request')],
-      ...['-keyfile', layout.caKey, ...signing.issuer, '-subj', signing.subject],
-      ...['-startdate', time(validFromMs(lifetimeMs)), '-enddate', time(now + lifetimeMs)],
-    );
-  } finally {
-    await rm(folder, { recursive: true, force: true });
-  }
+  await writeFile(file('index'), '');
+  await writeFile(file('config'), config);
+  await writeFile(file('request'), signing.request);
+  return await output(
+    'openssl',
+    ...['ca', '-batch', '-notext', '-config', file('config'), '-in', file('request')],
+    ...['-keyfile', layout.caKey, ...signing.issuer, '-subj', signing.subject],
+    ...['-startdate', time(validFromMs(lifetimeMs)), '-enddate', time(now + lifetimeMs)],
+  );
 }

@@ -7,11 +7,11 @@
 
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
 import { orElse } from '../../base/errors.ts';
-import { readIfThere, writeAtomically, writeIfChanged } from '../../base/files.ts';
+import { readIfThere, temporaryFolder, writeAtomically, writeIfChanged } from '../../base/files.ts';
 import type { Layout } from '../layout.ts';
 import { sha256 } from '../registry.ts';
 import { readLocalSecrets } from '../secrets/files.ts';
@@ -83,26 +83,22 @@ async function issueFor(
     ...(isIP(one) === 0 ? [] : [`IP:${one}`]),
     ...(isIP(one) === 6 ? [] : [`DNS:${one}`]),
   ]);
-  const folder = await mkdtemp(join(layout.lib, 'signing-'));
-  const key = join(folder, 'key');
-  try {
-    await createKey(key);
-    const certificate = await sign(layout, {
-      request: await requestFor(key),
-      // With this unit and without clientAuth, it neither receives a join token nor logs in to etcd.
-      subject: `/OU=postgresql/CN=${name}`,
-      seconds: cluster.certificate_seconds,
-      issuer: ['-cert', layout.caCert],
-      extensions: [
-        'basicConstraints = critical, CA:FALSE',
-        'keyUsage = critical, digitalSignature',
-        'extendedKeyUsage = serverAuth',
-        'authorityKeyIdentifier = keyid',
-        `subjectAltName = ${alternatives.join(', ')}`,
-      ],
-    });
-    return { certificate, key: await readFile(key, 'utf8') };
-  } finally {
-    await rm(folder, { recursive: true, force: true });
-  }
+  await using folder = await temporaryFolder('signing-', layout.lib);
+  const key = join(folder.path, 'key');
+  await createKey(key);
+  const certificate = await sign(layout, {
+    request: await requestFor(key),
+    // With this unit and without clientAuth, it neither receives a join token nor logs in to etcd.
+    subject: `/OU=postgresql/CN=${name}`,
+    seconds: cluster.certificate_seconds,
+    issuer: ['-cert', layout.caCert],
+    extensions: [
+      'basicConstraints = critical, CA:FALSE',
+      'keyUsage = critical, digitalSignature',
+      'extendedKeyUsage = serverAuth',
+      'authorityKeyIdentifier = keyid',
+      `subjectAltName = ${alternatives.join(', ')}`,
+    ],
+  });
+  return { certificate, key: await readFile(key, 'utf8') };
 }

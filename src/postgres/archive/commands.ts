@@ -186,34 +186,30 @@ export async function runInDataDirectory(
 ): Promise<void> {
   const cwd = await realpath((await exists(places.dataDir)) ? places.dataDir : dirname(path));
   const name = basename(path);
-  const folder = await open(dirname(path));
-  try {
-    // PostgreSQL passes a relative path and does not quote it, so the path must mean nothing to the shell.
-    const near = relative(cwd, await realpath(dirname(path)));
-    const safe = /^[\w./-]*$/.test(near) ? near : `/proc/${process.pid}/fd/${folder.fd}`;
-    const values: Record<string, string> = {
-      '%p': join(safe, name),
-      '%f': name,
-      '%r': '0'.repeat(24),
-      '%%': '%',
-    };
-    const result = await run({
-      file: '/bin/sh',
-      args: ['-c', command.replace(/%./g, (placeholder) => values[placeholder] ?? placeholder)],
-      cwd,
-      clock,
-      stallMs,
-      measure: transferOf,
-      ...(onStart && { onStart }),
-      own: true,
-      // pgBackRest has one asynchronous worker for a stanza, and PostgreSQL's archiver needs it.
-      env: command.includes('--spool-path') ? {} : { PGBACKREST_ARCHIVE_ASYNC: 'n' },
-      locale: 'inherited',
-    });
-    if (result.exitCode === 0 && !result.timedOut) return;
-    const failure = failureOf({ ...result, what: setting }).replace(` (${setting})`, '');
-    throw result.timedOut ? new CommandStalled(failure) : new PostgresError(failure);
-  } finally {
-    await folder.close();
-  }
+  await using folder = await open(dirname(path));
+  // PostgreSQL passes a relative path and does not quote it, so the path must mean nothing to the shell.
+  const near = relative(cwd, await realpath(dirname(path)));
+  const safe = /^[\w./-]*$/.test(near) ? near : `/proc/${process.pid}/fd/${folder.fd}`;
+  const values: Record<string, string> = {
+    '%p': join(safe, name),
+    '%f': name,
+    '%r': '0'.repeat(24),
+    '%%': '%',
+  };
+  const result = await run({
+    file: '/bin/sh',
+    args: ['-c', command.replace(/%./g, (placeholder) => values[placeholder] ?? placeholder)],
+    cwd,
+    clock,
+    stallMs,
+    measure: transferOf,
+    ...(onStart && { onStart }),
+    own: true,
+    // pgBackRest has one asynchronous worker for a stanza, and PostgreSQL's archiver needs it.
+    env: command.includes('--spool-path') ? {} : { PGBACKREST_ARCHIVE_ASYNC: 'n' },
+    locale: 'inherited',
+  });
+  if (result.exitCode === 0 && !result.timedOut) return;
+  const failure = failureOf({ ...result, what: setting }).replace(` (${setting})`, '');
+  throw result.timedOut ? new CommandStalled(failure) : new PostgresError(failure);
 }

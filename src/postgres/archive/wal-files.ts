@@ -83,16 +83,12 @@ export async function systemOf(path: string): Promise<string> {
 }
 
 async function readHeader(path: string): Promise<{ header: Buffer; size: number }> {
-  const file = await open(path);
-  try {
-    const { buffer, bytesRead } = await file.read({
-      buffer: Buffer.alloc(PAGE_HEADER + 8),
-      position: 0,
-    });
-    return { header: buffer.subarray(0, bytesRead), size: (await file.stat()).size };
-  } finally {
-    await file.close();
-  }
+  await using file = await open(path);
+  const { buffer, bytesRead } = await file.read({
+    buffer: Buffer.alloc(PAGE_HEADER + 8),
+    position: 0,
+  });
+  return { header: buffer.subarray(0, bytesRead), size: (await file.stat()).size };
 }
 
 /**

@@ -107,13 +107,9 @@ function lostPages({ path, before, left }: Shortened): Place[] {
 async function* sizesIn(
   listing: string,
 ): AsyncGenerator<{ path: string; bytes: number }, undefined> {
-  const file = await open(listing);
-  try {
-    for await (const line of file.readLines()) {
-      const [path = '', bytes] = line.split(' ');
-      yield { path, bytes: Number(bytes) };
-    }
-  } finally {
-    await file.close();
+  await using file = await open(listing);
+  for await (const line of file.readLines()) {
+    const [path = '', bytes] = line.split(' ');
+    yield { path, bytes: Number(bytes) };
   }
 }

@@ -37,7 +37,7 @@ export async function tryLogin(
     database: databaseOf(options),
     loginMs: LOGIN_MS,
   };
-  const session = (purpose === 'replication' ? replicationSession : sqlSession)(asker, target);
+  using session = (purpose === 'replication' ? replicationSession : sqlSession)(asker, target);
   const login = {
     target: target.name,
     purpose,
@@ -72,8 +72,6 @@ export async function tryLogin(
       outcome === 'hba' ? error.match(/[\da-f.:]+/g)?.find((word) => isIP(word) !== 0) : null;
     const failure = { outcome, error, sqlState: sqlState(thrown) };
     return { ...login, ...failure, address: address ?? null, certificate: null };
-  } finally {
-    session.close();
   }
 }
 

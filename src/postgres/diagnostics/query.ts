@@ -1,6 +1,6 @@
 /** Queries for diagnostics, on sessions of their own. */
 import type { Parts } from '../parts.ts';
-import { localSession } from '../sql/local-session.ts';
+import { ownSession } from '../sql/local-session.ts';
 import type { Session } from '../sql/session.ts';
 
 const LOGIN_MS = 3000;
@@ -14,7 +14,7 @@ export function diagnosticsSession(
   parts: Parts,
   database?: string,
 ): { readonly select: Select; loginError(): Promise<unknown>; close(): void } {
-  const session = localSession(parts, () => undefined, SETTINGS, database);
+  const session = ownSession(parts, SETTINGS, database);
   return {
     select: selectOn(session),
     loginError: () =>

@@ -5,7 +5,7 @@
 import { messageOf } from '../../base/errors.ts';
 import type { FailedReads } from '../../protocol/diagnostics.ts';
 import type { Parts } from '../parts.ts';
-import { withOwnSession } from '../sql/local-session.ts';
+import { ownSession } from '../sql/local-session.ts';
 import { sqlState } from '../sql/session.ts';
 import type { Select } from './query.ts';
 
@@ -30,10 +30,9 @@ export async function tryStandbyReads(parts: Parts, select: Select): Promise<Fai
   );
   if (!standby || (found.server === null && found.defaults.length === 0)) return null;
   try {
-    await withOwnSession(parts, '-c statement_timeout=2000', async (session) => {
-      await session.query('BEGIN ISOLATION LEVEL SERIALIZABLE', QUERY_MS);
-      await session.query('SELECT 1', QUERY_MS);
-    });
+    using session = ownSession(parts, '-c statement_timeout=2000');
+    await session.query('BEGIN ISOLATION LEVEL SERIALIZABLE', QUERY_MS);
+    await session.query('SELECT 1', QUERY_MS);
     return null;
   } catch (error) {
     if (sqlState(error) !== FEATURE_NOT_SUPPORTED) throw error;

@@ -65,12 +65,8 @@ async function firstDifferent(
 
 /** Undefined: the segment is missing. */
 async function hasPage(path: string, page: number, size: number): Promise<boolean | undefined> {
-  const file = await open(path).catch(unlessMissing);
+  await using file = await open(path).catch(unlessMissing);
   if (file === null) return undefined;
-  try {
-    const { buffer } = await file.read(Buffer.alloc(PAGE_HEADER), 0, PAGE_HEADER, page % size);
-    return isPageAt(buffer, page);
-  } finally {
-    await file.close();
-  }
+  const { buffer } = await file.read(Buffer.alloc(PAGE_HEADER), 0, PAGE_HEADER, page % size);
+  return isPageAt(buffer, page);
 }

@@ -5,7 +5,7 @@
 import type { DiscardedChanges, TableChanges } from '../../base/discarded-commits.ts';
 import { rangeOf } from '../archive/wal-files.ts';
 import { type Parts, timeoutsOf } from '../parts.ts';
-import { withOwnSession } from '../sql/local-session.ts';
+import { ownSession } from '../sql/local-session.ts';
 import type { Row } from '../sql/session.ts';
 import { onOneTimeline } from '../wal/records.ts';
 import { type CountedChanges, countChanges, type FileChanges } from './count-changes.ts';
@@ -46,8 +46,10 @@ export async function summarize(
   { wal }: DiscardedRecord,
   { files, complete }: CountedChanges,
 ): Promise<DiscardedChanges | null> {
-  const query = (sql: string, database?: string): Promise<Row[]> =>
-    withOwnSession(parts, SETTINGS, (session) => session.query(sql, QUERY_MS), database);
+  const query = async (sql: string, database?: string): Promise<Row[]> => {
+    using session = ownSession(parts, SETTINGS, database);
+    return await session.query(sql, QUERY_MS);
+  };
   const [server] = await query(`SELECT system_identifier::text AS system,
     (CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() - '0/0' END)::text AS replayed FROM pg_control_system()`);
   // After a major upgrade, the same numbers may mean other tables.

@@ -44,12 +44,8 @@ export class DiskProbe {
 
 /** Sets the times of a path, durably. */
 export async function touch(path: string): Promise<void> {
-  const handle = await open(path, 'r');
-  try {
-    const now = new Date();
-    await handle.utimes(now, now);
-    await handle.sync();
-  } finally {
-    await handle.close();
-  }
+  await using handle = await open(path, 'r');
+  const now = new Date();
+  await handle.utimes(now, now);
+  await handle.sync();
 }

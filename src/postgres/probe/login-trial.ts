@@ -2,7 +2,7 @@
 import type { BrokenPart } from '../../core/model/broken-logins.ts';
 import type { Parts } from '../parts.ts';
 import { LoginPending } from '../postgres.ts';
-import { localSession, presentTarget } from '../sql/local-session.ts';
+import { ownSession, presentTarget } from '../sql/local-session.ts';
 import { brokenPart, failedLogin, isShortage } from '../sql/server-errors.ts';
 import type { Session } from '../sql/session.ts';
 import type { LoginTrial } from './login-watch.ts';
@@ -67,7 +67,7 @@ export class LocalLoginTrial implements LoginTrial {
 
   /** Returns the error, or null. */
   async #logIn(database?: string): Promise<unknown> {
-    const session = localSession(this.#parts, () => undefined, SETTINGS, database);
+    const session = ownSession(this.#parts, SETTINGS, database);
     this.#session = session;
     try {
       await session.connect({ patienceMs: ANSWER_MS });

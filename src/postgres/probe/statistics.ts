@@ -12,7 +12,7 @@ import { LoginPending, PostgresError } from '../postgres.ts';
 import { REPLAY_BLOCKED } from '../replication/conflicts.ts';
 import { DiskWatch } from '../space/disk-watch.ts';
 import { memberDisks } from '../space/holders.ts';
-import { localSession, withOwnSession } from '../sql/local-session.ts';
+import { ownSession } from '../sql/local-session.ts';
 import { ACTIVITY, SENDERS, SLOTS } from '../sql/lock-free-views.ts';
 import { type Row, readiness, sqlState } from '../sql/session.ts';
 import { SessionPool } from '../sql/session-pool.ts';
@@ -125,10 +125,10 @@ export class StatisticsReader {
     this.#locks = new LockWatch({
       clock: parts.clock,
       query: (sql) => this.#query(sql),
-      queryIn: (database, sql) => {
+      queryIn: async (database, sql) => {
+        using own = ownSession(parts, SETTINGS, database);
         // A lock on a catalog blocks the login too.
-        const wait = { patienceMs: TIMEOUT_MS };
-        return withOwnSession(parts, SETTINGS, (own) => own.query(sql, TIMEOUT_MS, wait), database);
+        return await own.query(sql, TIMEOUT_MS, { patienceMs: TIMEOUT_MS });
       },
     });
   }
@@ -176,7 +176,7 @@ export class StatisticsReader {
     if (this.#closed) throw new PostgresError('the daemon is stopping');
     return await this.#pool.use(
       'statistics',
-      () => localSession(this.#parts, () => undefined, SETTINGS),
+      () => ownSession(this.#parts, SETTINGS),
       TIMEOUT_MS,
       { keepMs: IDLE_MS },
       (query) => query(sql),

@@ -4,7 +4,7 @@ import { messageOf } from '../../base/errors.ts';
 import { type ProgressMark, whileProgressing } from '../../base/progress.ts';
 import type { Parts } from '../parts.ts';
 import { PostgresError } from '../postgres.ts';
-import { withOwnSession } from '../sql/local-session.ts';
+import { ownSession } from '../sql/local-session.ts';
 import { activityOf } from './activity.ts';
 import { Children } from './children.ts';
 import { readControlState } from './shutdown.ts';
@@ -24,11 +24,10 @@ export async function checkpointServer(parts: Parts, stallMs: number): Promise<v
   };
   try {
     // The persistent session would be blocked meanwhile, and it has a statement_timeout.
-    await withOwnSession(parts, '-c statement_timeout=0', async (session) => {
-      await session.connect();
-      const done = session.query('CHECKPOINT', Number.POSITIVE_INFINITY);
-      await whileProgressing(parts.clock, { what: 'the checkpointer', stallMs, measure }, done);
-    });
+    using session = ownSession(parts, '-c statement_timeout=0');
+    await session.connect();
+    const done = session.query('CHECKPOINT', Number.POSITIVE_INFINITY);
+    await whileProgressing(parts.clock, { what: 'the checkpointer', stallMs, measure }, done);
   } catch (error) {
     throw new PostgresError(`checkpoint: ${messageOf(error)}`, { cause: error });
   }

@@ -80,17 +80,13 @@ async function readFrom(path: string, from: number): Promise<string> {
   const size = await sizeOf(path);
   if (size === null || size <= from) return '';
   const start = Math.max(from, size - READ_BYTES);
-  const handle = await open(path, 'r').catch(() => null);
+  await using handle = await open(path, 'r').catch(() => null);
   if (handle === null) return '';
-  try {
-    const { buffer, bytesRead } = await handle.read(
-      Buffer.alloc(size - start),
-      0,
-      size - start,
-      start,
-    );
-    return buffer.subarray(0, bytesRead).toString('utf8');
-  } finally {
-    await handle.close();
-  }
+  const { buffer, bytesRead } = await handle.read(
+    Buffer.alloc(size - start),
+    0,
+    size - start,
+    start,
+  );
+  return buffer.subarray(0, bytesRead).toString('utf8');
 }

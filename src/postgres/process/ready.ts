@@ -1,5 +1,6 @@
 /** Waiting until a server that was just started accepts connections. */
 
+import { addAbortListener } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { TimeoutError, within } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
@@ -121,8 +122,7 @@ export async function untilReady(
     exit = how;
     interrupt.abort();
   });
-  const cancel = (): void => interrupt.abort();
-  request.signal.addEventListener('abort', cancel, { once: true });
+  using _cancelling = addAbortListener(request.signal, () => interrupt.abort());
   let pause = FIRST_TRY_MS;
   let last = '';
   let wait: LoginWait = { signal: interrupt.signal, patienceMs: LAST_TRY_MS };
@@ -140,44 +140,40 @@ export async function untilReady(
     loginRejected = sqlState(error)?.startsWith('28') === true;
     return messageOf(error);
   };
-  try {
-    for (;;) {
-      const triedAt = clock.now();
-      const answer = await Promise.race([
-        session.connect(wait).then(() => 'ready' as const, refused),
-        exited,
-      ]);
-      if (exit !== null || !isAlive(started.identity)) {
-        await Promise.race([exited, clock.wait(LAST_TRY_MS)]);
-        return exit ?? { code: null, signal: null };
-      }
-      if (answer === 'ready') return 'ready';
-      if (request.signal.aborted) return 'cancelled';
-      if (request.as === 'standby' && archiveHangs())
-        throw new PostgresError(`PostgreSQL is not ready${await killIfRestoreHangs(parts)}`);
-      if (brokenSince !== null && clock.now() - brokenSince >= BROKEN_MS)
-        throw new PostgresError(`PostgreSQL has started, but admits no login: ${answer}`);
-      const deadline = currentDeadline();
-      // "Starting up" describes the moment of connecting, however much later a slow login says so.
-      if ((starting ? triedAt : clock.now()) >= deadline)
-        throw late(request, loginRejected, answer ?? last);
-      if (loginRejected && gateClosed) {
-        gateClosed = false;
-        parts.log('error', await abandonGate(parts, answer ?? ''));
-      }
-      if (answer !== undefined && answer !== last) request.progress(`waiting: ${answer}`);
-      last = answer ?? last;
-      const left = deadline - clock.now();
-      if (reportedReady) {
-        await clock.wait(Math.min(pause, left), interrupt.signal);
-        pause = Math.min(LAST_TRY_MS, pause * 1.5);
-      } else if (await readyForLogin(parts, Math.min(LAST_TRY_MS, left), interrupt.signal)) {
-        reportedReady = true;
-        wait = { signal: interrupt.signal };
-      }
+  for (;;) {
+    const triedAt = clock.now();
+    const answer = await Promise.race([
+      session.connect(wait).then(() => 'ready' as const, refused),
+      exited,
+    ]);
+    if (exit !== null || !isAlive(started.identity)) {
+      await Promise.race([exited, clock.wait(LAST_TRY_MS)]);
+      return exit ?? { code: null, signal: null };
     }
-  } finally {
-    request.signal.removeEventListener('abort', cancel);
+    if (answer === 'ready') return 'ready';
+    if (request.signal.aborted) return 'cancelled';
+    if (request.as === 'standby' && archiveHangs())
+      throw new PostgresError(`PostgreSQL is not ready${await killIfRestoreHangs(parts)}`);
+    if (brokenSince !== null && clock.now() - brokenSince >= BROKEN_MS)
+      throw new PostgresError(`PostgreSQL has started, but admits no login: ${answer}`);
+    const deadline = currentDeadline();
+    // "Starting up" describes the moment of connecting, however much later a slow login says so.
+    if ((starting ? triedAt : clock.now()) >= deadline)
+      throw late(request, loginRejected, answer ?? last);
+    if (loginRejected && gateClosed) {
+      gateClosed = false;
+      parts.log('error', await abandonGate(parts, answer ?? ''));
+    }
+    if (answer !== undefined && answer !== last) request.progress(`waiting: ${answer}`);
+    last = answer ?? last;
+    const left = deadline - clock.now();
+    if (reportedReady) {
+      await clock.wait(Math.min(pause, left), interrupt.signal);
+      pause = Math.min(LAST_TRY_MS, pause * 1.5);
+    } else if (await readyForLogin(parts, Math.min(LAST_TRY_MS, left), interrupt.signal)) {
+      reportedReady = true;
+      wait = { signal: interrupt.signal };
+    }
   }
 }
 

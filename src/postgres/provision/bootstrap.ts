@@ -16,7 +16,7 @@ import { startServer } from '../process/start.ts';
 import { killOrphanedProcesses, waitUntilGone } from '../process/wait-for-exit.ts';
 import { dataVersion, localTarget } from '../sql/connect.ts';
 import { toolLogin } from '../sql/conninfo.ts';
-import { withOwnSession } from '../sql/local-session.ts';
+import { ownSession } from '../sql/local-session.ts';
 import { createRoles, samplePasswordRefusal, setSuperuser } from '../sql/roles.ts';
 import { readControlHeader } from '../wal/controlfile.ts';
 import { runBootstrapMethod, saveAccessRules, startRestored } from './custom-bootstrap.ts';
@@ -73,10 +73,10 @@ export async function bootstrapServer(
     await parts.configuration.restoreCopies();
     await appendHba(parts);
     const restoreAccess = await startNew(parts, progress, signal);
-    const asSuperuser = async (work: typeof createRoles): Promise<void> =>
-      await withOwnSession(parts, '-c synchronous_commit=local', async (session) => {
-        await work(session, options);
-      });
+    const asSuperuser = async (work: typeof createRoles): Promise<void> => {
+      using session = ownSession(parts, '-c synchronous_commit=local');
+      await work(session, options);
+    };
     if (method !== undefined) await asSuperuser(setSuperuser);
     // The script may create the other users itself. Access stays restricted until their passwords are set.
     if (options.postBootstrap) {

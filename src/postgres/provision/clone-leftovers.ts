@@ -124,13 +124,9 @@ async function foreignContents(
 
 /** '0' for a segment that was never written. */
 async function systemIdentifierOf(segment: string): Promise<string> {
-  const file = await open(segment);
-  try {
-    const { buffer } = await file.read(Buffer.alloc(8), 0, 8, SYSTEM_IDENTIFIER_OFFSET);
-    return String(endianness() === 'LE' ? buffer.readBigUInt64LE() : buffer.readBigUInt64BE());
-  } finally {
-    await file.close();
-  }
+  await using file = await open(segment);
+  const { buffer } = await file.read(Buffer.alloc(8), 0, 8, SYSTEM_IDENTIFIER_OFFSET);
+  return String(endianness() === 'LE' ? buffer.readBigUInt64LE() : buffer.readBigUInt64BE());
 }
 
 /** On a shared volume the same path is the source's live tablespace: the source then sees a file created here. */

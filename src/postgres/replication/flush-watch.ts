@@ -6,7 +6,7 @@
  * its own, because the HA loop must never wait for it.
  */
 import { formatLsn, parseLsn } from '../../core/model/lsn.ts';
-import { type LocalSessionParts, localSession } from '../sql/local-session.ts';
+import { type LocalSessionParts, ownSession } from '../sql/local-session.ts';
 import { SENDERS } from '../sql/lock-free-views.ts';
 import type { Session } from '../sql/session.ts';
 
@@ -87,7 +87,7 @@ export class FlushWatch {
     const now = this.#parts.clock.now();
     if (now < this.#retryAt) return null;
     if (this.#session?.connected) return this.#session;
-    this.#session ??= localSession(this.#parts, () => undefined, SETTINGS);
+    this.#session ??= ownSession(this.#parts, SETTINGS);
     this.#retryAt = now + RETRY_MS;
     this.#session.connect().then(
       () => {

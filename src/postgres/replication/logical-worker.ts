@@ -2,6 +2,7 @@
  * Maintains logical slots beside the HA loop, on connections of its own: creating a slot waits for all
  * running transactions, and advancing one reads all WAL since its restart_lsn.
  */
+import { addAbortListener } from 'node:events';
 import { isDeepStrictEqual } from 'node:util';
 import { escapeLiteral } from 'pg';
 import { messageOf } from '../../base/errors.ts';
@@ -25,7 +26,7 @@ import {
 import { isIgnored } from '../../core/slots/ownership.ts';
 import { applySettings } from '../conf/reconfigure.ts';
 import type { Parts } from '../parts.ts';
-import { localSession } from '../sql/local-session.ts';
+import { ownSession } from '../sql/local-session.ts';
 import { type Session, sqlState } from '../sql/session.ts';
 import { slotList } from './failover-settings.ts';
 import { SlotCopier } from './logical-copy.ts';
@@ -469,7 +470,7 @@ export class LogicalSlotsWorker {
   #connect(statementMs: number, database?: string): Session {
     // Every advance would write two LOG entries. The daemon logs errors itself.
     const settings = `-c statement_timeout=${statementMs} -c lock_timeout=0 -c search_path=pg_catalog -c log_min_messages=fatal`;
-    return localSession(this.#parts, () => undefined, settings, database);
+    return ownSession(this.#parts, settings, database);
   }
 
   /** The connection is not kept: it would block DROP DATABASE. */
@@ -479,15 +480,9 @@ export class LogicalSlotsWorker {
   ): Promise<T> {
     const { signal } = this.#closed;
     signal.throwIfAborted();
-    const session = this.#connect(LONG_QUERY_MS, database);
-    const close = (): void => session.close();
-    signal.addEventListener('abort', close);
-    try {
-      return await work(session);
-    } finally {
-      signal.removeEventListener('abort', close);
-      close();
-    }
+    using session = this.#connect(LONG_QUERY_MS, database);
+    using _closing = addAbortListener(signal, () => session.close());
+    return await work(session);
   }
 }
 

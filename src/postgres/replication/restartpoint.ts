@@ -21,7 +21,7 @@ export async function restartpointOn(
   standby: Upstream,
   limitMs: number,
 ): Promise<void> {
-  const session = new Session({
+  using session = new Session({
     clock,
     loginMs: () => QUERY_MS,
     target: async () => ({
@@ -34,8 +34,6 @@ export async function restartpointOn(
     await restartpointAt(clock, session, checkpointLsn, limitMs);
   } catch (error) {
     log('info', `continuing without a restartpoint on ${standby.name}: ${messageOf(error)}`);
-  } finally {
-    session.close();
   }
 }
 

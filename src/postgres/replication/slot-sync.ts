@@ -11,7 +11,7 @@ import { HAS_FAILOVER_SLOTS } from '../../core/slots/logical-plan.ts';
 import { tryLogin } from '../diagnostics/logins.ts';
 import type { Parts } from '../parts.ts';
 import { NotBegun } from '../postgres.ts';
-import { localReplicationSession, withOwnSession } from '../sql/local-session.ts';
+import { localReplicationSession, ownSession } from '../sql/local-session.ts';
 import { ACTIVITY, SLOT_DEFINITION, SLOTS, slotFlag } from '../sql/lock-free-views.ts';
 import type { Session } from '../sql/session.ts';
 import { IS_USABLE, QUERY_MS } from './logical-queries.ts';
@@ -74,32 +74,28 @@ export async function wakeSync(session: Session): Promise<void> {
  * @throws as Session.query
  */
 export async function enableFailover(parts: Parts, session: Session, name: string): Promise<void> {
-  const replication = localReplicationSession(parts);
+  using replication = localReplicationSession(parts);
+  const [own] = await replication.query('SELECT pg_backend_pid() AS pid', QUERY_MS);
+  const terminate = (which: string): Promise<unknown> =>
+    session.query(
+      `SELECT pg_terminate_backend(pid) FROM ${ACTIVITY} a WHERE backend_type = 'walsender' AND ${which}`,
+      QUERY_MS,
+    );
+  const isOwn = `pid = ${Number(own?.pid)}`;
+  const holds = `pid IN (SELECT active_pid FROM ${SLOTS} WHERE slot_name = ${escapeLiteral(name)})`;
+  const command = `ALTER_REPLICATION_SLOT ${escapeIdentifier(name)} (FAILOVER true)`;
+  const altered = replication.query(command, ALTER_MS.most);
   try {
-    const [own] = await replication.query('SELECT pg_backend_pid() AS pid', QUERY_MS);
-    const terminate = (which: string): Promise<unknown> =>
-      session.query(
-        `SELECT pg_terminate_backend(pid) FROM ${ACTIVITY} a WHERE backend_type = 'walsender' AND ${which}`,
-        QUERY_MS,
-      );
-    const isOwn = `pid = ${Number(own?.pid)}`;
-    const holds = `pid IN (SELECT active_pid FROM ${SLOTS} WHERE slot_name = ${escapeLiteral(name)})`;
-    const command = `ALTER_REPLICATION_SLOT ${escapeIdentifier(name)} (FAILOVER true)`;
-    const altered = replication.query(command, ALTER_MS.most);
-    try {
-      await within(parts.clock, ALTER_MS.unhindered, 'the slot', altered).catch(
-        async (error: unknown) => {
-          if (error instanceof TimeoutError) await terminate(`${holds} AND NOT ${isOwn}`);
-          await altered;
-        },
-      );
-    } catch (error) {
-      // A command that waits for the slot does not notice the end of its connection.
-      await terminate(isOwn);
-      throw error;
-    }
-  } finally {
-    replication.close();
+    await within(parts.clock, ALTER_MS.unhindered, 'the slot', altered).catch(
+      async (error: unknown) => {
+        if (error instanceof TimeoutError) await terminate(`${holds} AND NOT ${isOwn}`);
+        await altered;
+      },
+    );
+  } catch (error) {
+    // A command that waits for the slot does not notice the end of its connection.
+    await terminate(isOwn);
+    throw error;
   }
 }
 
@@ -186,37 +182,32 @@ export async function awaitSlotCopies(
     (await configuration.userSyncsSlots()) !== false;
   if (candidates.length === 0 || (!synchronizes && configured.length === 0)) return candidates;
   const deadline = clock.now() + COPIES_MS;
-  return await withOwnSession(parts, '-c search_path=pg_catalog', async (session) => {
-    const ownSlots = async (withFailover: boolean): Promise<string[]> => {
-      // A primary that cannot answer must still be able to step down.
-      const [row] = await session
-        .query(usableSql(configured, withFailover), QUERY_MS)
-        .catch(() => []);
-      return row?.answer?.split(',') ?? [];
-    };
-    const copied = configured.length > 0 ? (await ownSlots(false)).map(nameIn) : [];
-    for (let first = true; ; first = false) {
-      const slots = await ownSlots(synchronizes);
-      const found = await Promise.all(
-        candidates.map((member) => usableSlots(parts, member, copied)),
+  using session = ownSession(parts, '-c search_path=pg_catalog');
+  const ownSlots = async (withFailover: boolean): Promise<string[]> => {
+    // A primary that cannot answer must still be able to step down.
+    const [row] = await session
+      .query(usableSql(configured, withFailover), QUERY_MS)
+      .catch(() => []);
+    return row?.answer?.split(',') ?? [];
+  };
+  const copied = configured.length > 0 ? (await ownSlots(false)).map(nameIn) : [];
+  for (let first = true; ; first = false) {
+    const slots = await ownSlots(synchronizes);
+    const found = await Promise.all(candidates.map((member) => usableSlots(parts, member, copied)));
+    const missing = found.map((copies) => slots.filter((slot) => copies?.includes(slot) === false));
+    const ready = candidates.filter((_member, index) => missing[index]?.length === 0);
+    if (ready.length > 0) return ready;
+    const what = `${candidates[0]?.name} has no usable copy of logical slot ${missing[0]?.map(nameIn).join(', ')}`;
+    if (clock.now() >= deadline)
+      throw new NotBegun(
+        `${what}; nothing was stopped: let the consumer catch up or restart that standby (see tenurectl doctor), or give up the slot with tenurectl failover`,
       );
-      const missing = found.map((copies) =>
-        slots.filter((slot) => copies?.includes(slot) === false),
-      );
-      const ready = candidates.filter((_member, index) => missing[index]?.length === 0);
-      if (ready.length > 0) return ready;
-      const what = `${candidates[0]?.name} has no usable copy of logical slot ${missing[0]?.map(nameIn).join(', ')}`;
-      if (clock.now() >= deadline)
-        throw new NotBegun(
-          `${what}; nothing was stopped: let the consumer catch up or restart that standby (see tenurectl doctor), or give up the slot with tenurectl failover`,
-        );
-      if (first) log('info', `the switchover waits: ${what}`);
-      onWait();
-      if (synchronizes && configuration.failover)
-        await session.query(LOG_SNAPSHOT, QUERY_MS).catch(() => []);
-      await clock.wait(POLL_MS);
-    }
-  });
+    if (first) log('info', `the switchover waits: ${what}`);
+    onWait();
+    if (synchronizes && configuration.failover)
+      await session.query(LOG_SNAPSHOT, QUERY_MS).catch(() => []);
+    await clock.wait(POLL_MS);
+  }
 }
 
 /**

@@ -116,21 +116,17 @@ export class SlotWal {
   ): Promise<void> {
     await check();
     const draft = join(this.#folder, 'draft');
-    const file = await open(draft, 'w', mode);
-    try {
-      for (let offset = 0; offset < size; offset += PIECE_BYTES) {
-        const sql = `SELECT encode(pg_read_binary_file('pg_wal/${name}', ${offset}, ${PIECE_BYTES}, true), 'base64') AS answer`;
-        const answer = await this.#parts.upstreams.select(primary, sql, PIECE_MS, how);
-        const piece = Buffer.from(answer ?? '', 'base64');
-        if (piece.length !== PIECE_BYTES)
-          throw new PostgresError(`${primary.name} has removed WAL segment ${name}`);
-        await check();
-        await file.appendFile(piece);
-      }
-      await file.sync();
-    } finally {
-      await file.close();
+    await using file = await open(draft, 'w', mode);
+    for (let offset = 0; offset < size; offset += PIECE_BYTES) {
+      const sql = `SELECT encode(pg_read_binary_file('pg_wal/${name}', ${offset}, ${PIECE_BYTES}, true), 'base64') AS answer`;
+      const answer = await this.#parts.upstreams.select(primary, sql, PIECE_MS, how);
+      const piece = Buffer.from(answer ?? '', 'base64');
+      if (piece.length !== PIECE_BYTES)
+        throw new PostgresError(`${primary.name} has removed WAL segment ${name}`);
+      await check();
+      await file.appendFile(piece);
     }
+    await file.sync();
     await rename(draft, join(this.#folder, name));
   }
 }

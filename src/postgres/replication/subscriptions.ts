@@ -11,7 +11,7 @@ import { IMPORT_NAME } from '../../core/slots/consumer-slots.ts';
 import { readCommitSettings } from '../diagnostics/commit-settings.ts';
 import { selectOn } from '../diagnostics/query.ts';
 import type { Parts } from '../parts.ts';
-import { withOwnSession } from '../sql/local-session.ts';
+import { ownSession } from '../sql/local-session.ts';
 
 /** The least time between two looks for new workers. */
 const WORKERS_MS = 200;
@@ -64,11 +64,14 @@ export class Subscriptions {
     this.#problem = problem;
   }
 
+  async #read(): ReturnType<typeof readCommitSettings> {
+    using session = ownSession(this.#parts, SETTINGS);
+    return await readCommitSettings(selectOn(session));
+  }
+
   /** Returns one message for each subscription that it could not change. */
   async #alterAll(): Promise<string[]> {
-    const { subscriptions } = await withOwnSession(this.#parts, SETTINGS, (session) =>
-      readCommitSettings(selectOn(session)),
-    );
+    const { subscriptions } = await this.#read();
     const problems: string[] = [];
     for (const { name, database, value } of subscriptions) {
       // An import ends at a failover, and compares the rows.
@@ -76,7 +79,8 @@ export class Subscriptions {
       const what = `subscription ${name} in database ${database}`;
       const sql = `ALTER SUBSCRIPTION ${escapeIdentifier(name)} SET (synchronous_commit = on)`;
       try {
-        await withOwnSession(this.#parts, SETTINGS, (one) => one.query(sql, QUERY_MS), database);
+        using session = ownSession(this.#parts, SETTINGS, database);
+        await session.query(sql, QUERY_MS);
         this.#parts.log(
           'info',
           `set synchronous_commit = on for ${what}, so that a failover skips none of its rows; set it to local to accept that risk`,

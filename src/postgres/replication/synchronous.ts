@@ -8,7 +8,7 @@ import { CHANGE_MS } from '../conf/queue.ts';
 import type { Parts } from '../parts.ts';
 import { type Postgres, PostgresError } from '../postgres.ts';
 import { TIME } from '../probe/facts.ts';
-import { withOwnSession } from '../sql/local-session.ts';
+import { ownSession } from '../sql/local-session.ts';
 import { ACTIVITY, SENDERS } from '../sql/lock-free-views.ts';
 import type { Row } from '../sql/session.ts';
 import type { FirstNames } from './standby-names.ts';
@@ -143,9 +143,8 @@ class NamesReader {
     const timeoutMs = Math.max(QUERY_MS, this.#deadline - this.#parts.clock.now());
     if (!this.#usePersistent) {
       try {
-        return await withOwnSession(this.#parts, '-c synchronous_commit=local', (session) =>
-          session.query(sql, timeoutMs, { patienceMs: LOGIN_MS }),
-        );
+        using session = ownSession(this.#parts, '-c synchronous_commit=local');
+        return await session.query(sql, timeoutMs, { patienceMs: LOGIN_MS });
       } catch {
         this.#usePersistent = true;
       }
@@ -209,10 +208,12 @@ async function wakeWaitingCommits(parts: Parts, reader: NamesReader): Promise<vo
  */
 function requestCheckpoint(parts: Parts, first: FirstNames): Promise<void> {
   const { configuration } = parts;
-  const done = withOwnSession(parts, '-c statement_timeout=0', async (session) => {
+  const checkpoint = async (): Promise<void> => {
+    using session = ownSession(parts, '-c statement_timeout=0');
     await session.query('CHECKPOINT', CHECKPOINT_MS);
     if (configuration.firstNames === first) configuration.firstNames = null;
-  });
+  };
+  const done = checkpoint();
   done.catch(() => {
     first.checkpoint = null;
   });

@@ -1,8 +1,8 @@
 /** Finds the collation versions that a machine provides, before it has any data. */
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+
 import { join } from 'node:path';
 import type { Clock } from '../../base/clock.ts';
+import { temporaryFolder } from '../../base/files.ts';
 import type { CollationVersions } from '../../core/model/collations.ts';
 import { privateArguments } from '../conf/private-settings.ts';
 import { runOrThrow } from '../exec/run.ts';
@@ -51,23 +51,19 @@ async function icuVersions(
   { binDir, version, clock }: Programs,
 ): Promise<CollationVersions> {
   if (names.length === 0) return {};
-  const folder = await mkdtemp(join(tmpdir(), 'tenure-collations-'));
+  await using folder = await temporaryFolder('tenure-collations-');
   const request = { clock, timeoutMs: TIMEOUT_MS, cwd: '/' };
-  try {
-    const args = ['-D', folder, '--no-sync', '--no-locale', '--encoding=UTF8', '--auth=reject'];
-    await runOrThrow({ ...request, file: join(binDir, 'initdb'), args });
-    const found: Record<string, string> = {};
-    for (const name of names) {
-      const { stdout } = await runOrThrow({
-        ...request,
-        file: join(binDir, 'postgres'),
-        args: ['--single', '-F', '-D', folder, ...privateArguments(version), '--', 'template1'],
-        input: `${providedVersionStatements('i', name.slice(ICU.length)).join('\n')}\n`,
-      });
-      found[name] = providedVersionIn(stdout) || 'missing';
-    }
-    return found;
-  } finally {
-    await rm(folder, { recursive: true, force: true });
+  const args = ['-D', folder.path, '--no-sync', '--no-locale', '--encoding=UTF8', '--auth=reject'];
+  await runOrThrow({ ...request, file: join(binDir, 'initdb'), args });
+  const found: Record<string, string> = {};
+  for (const name of names) {
+    const { stdout } = await runOrThrow({
+      ...request,
+      file: join(binDir, 'postgres'),
+      args: ['--single', '-F', '-D', folder.path, ...privateArguments(version), '--', 'template1'],
+      input: `${providedVersionStatements('i', name.slice(ICU.length)).join('\n')}\n`,
+    });
+    found[name] = providedVersionIn(stdout) || 'missing';
   }
+  return found;
 }

@@ -8,7 +8,7 @@ import type { Known } from '../../core/model/known.ts';
 import type { SqlFacts } from '../../core/model/model.ts';
 import type { Inventory, Missing } from '../../protocol/inventory.ts';
 import type { Parts } from '../parts.ts';
-import { localSession } from '../sql/local-session.ts';
+import { ownSession } from '../sql/local-session.ts';
 import { Catalogs, type Connect, type Contents } from './catalogs.ts';
 import { missingLocales, missingModules } from './check.ts';
 import { filesIn, missingFiles, type NamedFiles, programsIn } from './named-files.ts';
@@ -176,11 +176,11 @@ type Needs = ReturnType<typeof requirementsOf> & NamedFiles;
 
 function connectTo(parts: Parts): Connect {
   return async (database, work) => {
-    const session = localSession(parts, () => undefined, SETTINGS, database);
+    using session = ownSession(parts, SETTINGS, database);
     const query: Query = async (sql) =>
       (await session.query(sql, QUERY_MS, { patienceMs: QUERY_MS })).map((row) =>
         Object.values(row),
       );
-    return await work(query).finally(() => session.close());
+    return await work(query);
   };
 }

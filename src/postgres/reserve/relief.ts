@@ -6,7 +6,7 @@ import { applyTemporarySettings } from '../conf/reconfigure.ts';
 import { type Parts, timeoutsOf } from '../parts.ts';
 import { checkpointServer } from '../process/checkpoint.ts';
 import { isClientSession } from '../sql/client-sessions.ts';
-import { localSession } from '../sql/local-session.ts';
+import { ownSession } from '../sql/local-session.ts';
 import { ACTIVITY, SLOTS } from '../sql/lock-free-views.ts';
 import type { Session } from '../sql/session.ts';
 import { largestUsers, type SpaceUser } from './session-choice.ts';
@@ -48,7 +48,7 @@ export class Relief {
   constructor(parts: Parts) {
     this.#parts = parts;
     const settings = `-c statement_timeout=${QUERY_MS} -c search_path=pg_catalog -c standard_conforming_strings=on`;
-    this.#session = localSession(parts, () => undefined, settings);
+    this.#session = ownSession(parts, settings);
   }
 
   /** Ends the sessions whose end may give the missing space back. */

@@ -1,7 +1,7 @@
 /** Tells the sessions of applications from those of Tenure and of the DBA. */
 import { networkRoles } from '../conf/temporary.ts';
 import type { Parts } from '../parts.ts';
-import { withOwnSession } from './local-session.ts';
+import { ownSession } from './local-session.ts';
 import { ACTIVITY } from './lock-free-views.ts';
 
 const QUERY_MS = 5000;
@@ -21,11 +21,10 @@ export function isClientSession({ options, configuration }: Parts): string {
 
 /** @param condition in SQL; no session is ended unless it holds */
 export async function endClientSessions(parts: Parts, condition: string): Promise<void> {
-  await withOwnSession(parts, SETTINGS, (session) =>
-    session.query(
-      `SELECT pg_terminate_backend(pid) FROM ${ACTIVITY} WHERE ${condition}
+  using session = ownSession(parts, SETTINGS);
+  await session.query(
+    `SELECT pg_terminate_backend(pid) FROM ${ACTIVITY} WHERE ${condition}
         AND backend_type = 'client backend' AND application_name <> 'Tenure' AND ${isClientSession(parts)}`,
-      QUERY_MS,
-    ),
+    QUERY_MS,
   );
 }

@@ -137,16 +137,6 @@ export function localReplicationSession(parts: LocalSessionParts): Session {
 }
 
 /** A session for one piece of work. Its queries wait for a login up to `tenure.stall_timeout`. */
-export async function withOwnSession<T>(
-  parts: LocalSessionParts,
-  settings: string,
-  work: (session: Session) => Promise<T>,
-  database?: string,
-): Promise<T> {
-  const session = localSession(parts, () => undefined, settings, database);
-  try {
-    return await work(session);
-  } finally {
-    session.close();
-  }
+export function ownSession(parts: LocalSessionParts, settings: string, database?: string): Session {
+  return localSession(parts, () => undefined, settings, database);
 }

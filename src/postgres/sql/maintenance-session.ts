@@ -1,6 +1,7 @@
 /** The daemon's sessions for statements that may take hours, such as ANALYZE and REINDEX. */
+import { addAbortListener } from 'node:events';
 import type { Parts } from '../parts.ts';
-import { localSession } from './local-session.ts';
+import { ownSession } from './local-session.ts';
 import { type Maintenance, optionsOf, type SessionSettings } from './maintenance.ts';
 
 /** In strict mode, commits would otherwise wait for the first clone. */
@@ -24,15 +25,9 @@ export async function runMaintenance(
 ): Promise<readonly Readonly<Record<string, string | null>>[]> {
   signal.throwIfAborted();
   const options = [MAINTENANCE_SETTINGS, ...optionsOf(settings)].join(' -c ');
-  const session = localSession(parts, () => undefined, options, database);
-  const close = (): void => session.close();
-  signal.addEventListener('abort', close);
-  try {
-    return await session.query(statement, STATEMENT_MS);
-  } finally {
-    signal.removeEventListener('abort', close);
-    close();
-  }
+  using session = ownSession(parts, options, database);
+  using _closing = addAbortListener(signal, () => session.close());
+  return await session.query(statement, STATEMENT_MS);
 }
 
 /** @param database undefined: the daemon's own */

@@ -95,6 +95,10 @@ export class PoolerConsole {
     this.#connection.close();
   }
 
+  [Symbol.dispose](): void {
+    this.close();
+  }
+
   #query(command: string): Promise<Row[]> {
     return this.#connection.query(command, this.#timeoutMs);
   }

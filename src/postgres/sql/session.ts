@@ -424,6 +424,10 @@ export class Session {
     this.reset();
   }
 
+  [Symbol.dispose](): void {
+    this.close();
+  }
+
   #whyNotYet(patienceMs: number): unknown {
     if (this.#overdue !== null)
       return new TimeoutError('PostgreSQL: no answer to an earlier query');

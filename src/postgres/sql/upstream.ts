@@ -131,7 +131,7 @@ export async function askForTablespaces(
   signal?: AbortSignal,
 ): Promise<readonly string[]> {
   const question = `SELECT json_agg(pg_tablespace_location(oid)) AS answer FROM pg_tablespace`;
-  const session = sqlSession(asker, upstream);
+  using session = sqlSession(asker, upstream);
   try {
     const [row] = await session.query(question, timeoutMs, { signal });
     const found: unknown = JSON.parse(row?.answer ?? '[]');
@@ -139,8 +139,6 @@ export async function askForTablespaces(
     return paths.filter((path): path is string => typeof path === 'string' && isAbsolute(path));
   } catch (error) {
     throw failureAt(upstream, error);
-  } finally {
-    session.close();
   }
 }
 
@@ -155,13 +153,11 @@ export async function queryOnce(
   timeoutMs: number,
   question: string,
 ): Promise<string | null> {
-  const session = new Session({ clock, loginMs: () => timeoutMs, target: async () => config });
+  using session = new Session({ clock, loginMs: () => timeoutMs, target: async () => config });
   try {
     return (await session.query(question, timeoutMs))[0]?.answer ?? null;
   } catch (error) {
     throw failureAt(config, error);
-  } finally {
-    session.close();
   }
 }
 

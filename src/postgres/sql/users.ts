@@ -4,7 +4,7 @@ import { messageOf } from '../../base/errors.ts';
 import type { Parts } from '../parts.ts';
 import { PostgresError } from '../postgres.ts';
 import type { Users } from './encryption.ts';
-import { type Changeable, withOwnSession } from './local-session.ts';
+import { type Changeable, ownSession } from './local-session.ts';
 import { isLoginRejected } from './session.ts';
 
 /**
@@ -31,7 +31,8 @@ export async function changeUsers(
   // The test login must not fall back to the old credentials.
   delete options.otherSuperuser;
   try {
-    await withOwnSession(parts, '', async (session) => await session.query('SELECT 1', 1000));
+    using session = ownSession(parts, '');
+    await session.query('SELECT 1', 1000);
   } catch (error) {
     if (!isLoginRejected(error)) {
       options.otherSuperuser = before;

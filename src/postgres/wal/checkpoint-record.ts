@@ -52,8 +52,8 @@ async function readRecord(
     [nextPageData, record.subarray(first)],
   ] as const) {
     if (piece.length === 0) continue;
-    const file = await open(join(wal, segmentName(timeline, lsn, size))).catch(unlessMissing);
-    await file?.read(piece, 0, piece.length, lsn % size).finally(() => file.close());
+    await using file = await open(join(wal, segmentName(timeline, lsn, size))).catch(unlessMissing);
+    await file?.read(piece, 0, piece.length, lsn % size);
   }
   return record;
 }

@@ -101,22 +101,18 @@ export interface ControlHeader {
  * @throws if the file cannot be read
  */
 export async function readControlHeader(dataDir: string): Promise<ControlHeader> {
-  const handle = await open(join(dataDir, 'global', 'pg_control'), 'r');
-  try {
-    const bytes = Buffer.alloc(52);
-    const { bytesRead } = await handle.read(bytes, 0, bytes.length, 0);
-    if (bytesRead < bytes.length) throw new PostgresError('pg_control is too short');
-    const little = new Uint8Array(new Uint16Array([1]).buffer)[0] === 1;
-    const word = (at: number): number => (little ? bytes.readUInt32LE(at) : bytes.readUInt32BE(at));
-    const long = (at: number): bigint =>
-      little ? bytes.readBigUInt64LE(at) : bytes.readBigUInt64BE(at);
-    return {
-      systemIdentifier: String(long(0)),
-      state: CONTROL_STATES[word(16)] ?? 'unrecognized',
-      checkpointLsn: Number(long(32)),
-      timeline: word(48),
-    };
-  } finally {
-    await handle.close();
-  }
+  await using handle = await open(join(dataDir, 'global', 'pg_control'), 'r');
+  const bytes = Buffer.alloc(52);
+  const { bytesRead } = await handle.read(bytes, 0, bytes.length, 0);
+  if (bytesRead < bytes.length) throw new PostgresError('pg_control is too short');
+  const little = new Uint8Array(new Uint16Array([1]).buffer)[0] === 1;
+  const word = (at: number): number => (little ? bytes.readUInt32LE(at) : bytes.readUInt32BE(at));
+  const long = (at: number): bigint =>
+    little ? bytes.readBigUInt64LE(at) : bytes.readBigUInt64BE(at);
+  return {
+    systemIdentifier: String(long(0)),
+    state: CONTROL_STATES[word(16)] ?? 'unrecognized',
+    checkpointLsn: Number(long(32)),
+    timeline: word(48),
+  };
 }

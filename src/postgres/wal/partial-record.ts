@@ -24,19 +24,15 @@ export async function clearPartialRecord(
 ): Promise<boolean> {
   const { timeline, switchLsn, segmentSize } = branch;
   const path = join(wal, segmentName(timeline, switchLsn, segmentSize));
-  const file = await open(path, 'r+').catch(unlessMissing);
+  await using file = await open(path, 'r+').catch(unlessMissing);
   if (file === null) return false;
-  try {
-    const from = switchLsn % segmentSize;
-    if (await isClear(file, from, segmentSize)) return false;
-    const complete = await end();
-    if (complete === null || complete > switchLsn) return false;
-    for (const [at, length] of pieces(from, segmentSize)) await file.write(ZEROS, 0, length, at);
-    await file.sync();
-    return true;
-  } finally {
-    await file.close();
-  }
+  const from = switchLsn % segmentSize;
+  if (await isClear(file, from, segmentSize)) return false;
+  const complete = await end();
+  if (complete === null || complete > switchLsn) return false;
+  for (const [at, length] of pieces(from, segmentSize)) await file.write(ZEROS, 0, length, at);
+  await file.sync();
+  return true;
 }
 
 /** A segment can be 1 GB, so it is processed in chunks. */

@@ -1,7 +1,8 @@
 /** Reads the records of a range of WAL with pg_waldump. */
-import { mkdtemp, rm, symlink } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+
+import { symlink } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
+import { temporaryFolder } from '../../base/files.ts';
 import { formatLsn } from '../../core/model/lsn.ts';
 import { type RunRequest, run } from '../exec/run.ts';
 import { segmentName } from './wal-math.ts';
@@ -55,12 +56,11 @@ export async function onOneTimeline<T>(
   { folder, names, first, size }: ConsecutiveSegments,
   work: (links: Pick<WalSearch, 'folder' | 'timeline'>) => Promise<T>,
 ): Promise<T> {
-  const links = await mkdtemp(join(tmpdir(), 'tenure-'));
-  try {
-    for (const [index, name] of names.entries())
-      await symlink(resolve(folder, name), join(links, segmentName(1, first + index * size, size)));
-    return await work({ folder: links, timeline: 1 });
-  } finally {
-    await rm(links, { recursive: true, force: true });
-  }
+  await using links = await temporaryFolder('tenure-');
+  for (const [index, name] of names.entries())
+    await symlink(
+      resolve(folder, name),
+      join(links.path, segmentName(1, first + index * size, size)),
+    );
+  return await work({ folder: links.path, timeline: 1 });
 }

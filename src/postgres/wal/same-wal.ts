@@ -125,14 +125,10 @@ async function localWal(
   for (const { segment, offset, length } of pieces) {
     const name = timelines.map((one) => `${one}${segment}`).findLast((one) => names.has(one));
     if (name === undefined) return null;
-    const file = await open(join(folder, name));
-    try {
-      const { buffer, bytesRead } = await file.read(Buffer.alloc(length), 0, length, offset);
-      if (bytesRead < length) return null;
-      found.push(buffer);
-    } finally {
-      await file.close();
-    }
+    await using file = await open(join(folder, name));
+    const { buffer, bytesRead } = await file.read(Buffer.alloc(length), 0, length, offset);
+    if (bytesRead < length) return null;
+    found.push(buffer);
   }
   return Buffer.concat(found);
 }

@@ -177,13 +177,11 @@ async function isWritten(
   on: 'own' | 'any' = 'own',
 ): Promise<boolean> {
   const { places, control } = search;
-  const file = await open(join(places.wal, segmentName(timeline, lsn, control.walSegmentSize)));
-  try {
-    const { buffer, bytesRead } = await file.read(Buffer.alloc(PAGE_HEADER), 0, PAGE_HEADER, 0);
-    return bytesRead === PAGE_HEADER && isPageAt(buffer, lsn, on === 'own' ? timeline : undefined);
-  } finally {
-    await file.close();
-  }
+  await using file = await open(
+    join(places.wal, segmentName(timeline, lsn, control.walSegmentSize)),
+  );
+  const { buffer, bytesRead } = await file.read(Buffer.alloc(PAGE_HEADER), 0, PAGE_HEADER, 0);
+  return bytesRead === PAGE_HEADER && isPageAt(buffer, lsn, on === 'own' ? timeline : undefined);
 }
 
 /** pg_waldump exits with 1 wherever the WAL ends, so only a missing answer is a failure. */

@@ -58,7 +58,7 @@ async function eachPage(
   pause: ReturnType<typeof pacer>,
   visit: (block: number, isReadable: boolean) => void,
 ): Promise<number> {
-  const segment = new Segment(file, from, pace === 'limited');
+  using segment = new Segment(file, from, pace === 'limited');
   const read = (first: number, blocks: number): void => {
     const found = segment.read(first, blocks);
     if (found === null && blocks === 1) visit(first, false);
@@ -68,19 +68,15 @@ async function eachPage(
       visit(first + index, true);
     }
   };
-  try {
-    if ((from % SEGMENT_BLOCKS) + count > SEGMENT_BLOCKS)
-      throw new RangeError('a range must lie in one segment');
-    for (let first = from; first < from + count; first += CHUNK_BLOCKS) {
-      const blocks = Math.min(CHUNK_BLOCKS, from + count - first);
-      read(first, blocks);
-      const resting = pause(blocks);
-      if (resting !== null) await resting;
-    }
-    return segment.forkLength;
-  } finally {
-    segment.close();
+  if ((from % SEGMENT_BLOCKS) + count > SEGMENT_BLOCKS)
+    throw new RangeError('a range must lie in one segment');
+  for (let first = from; first < from + count; first += CHUNK_BLOCKS) {
+    const blocks = Math.min(CHUNK_BLOCKS, from + count - first);
+    read(first, blocks);
+    const resting = pause(blocks);
+    if (resting !== null) await resting;
   }
+  return segment.forkLength;
 }
 
 /** Remembers the highest blocks that a page points to. */
@@ -95,23 +91,18 @@ class Highest implements Visitor {
 }
 
 function viewOf({ file, format, block }: Page, hasChecksums: boolean, isDirect: boolean): PageView {
-  const segment = new Segment(file, block, isDirect);
-  try {
-    const found = segment.read(block, 1);
-    if (found !== 1)
-      return { state: found === null ? 'invalid' : 'absent', lsn: 0, digest: 0, tuples: [] };
-    pages.select(0, block);
-    const tuples: number[] = [];
-    const visitor = { pointer: ignore, tuple: (digest: number) => void tuples.push(digest) };
-    const digest = pages.examine(format, hasChecksums, visitor);
-    if (digest === INVALID)
-      return { state: 'invalid', lsn: 0, digest: pages.rawDigest, tuples: [] };
-    const state = digest === NEW_OR_ABSENT ? 'new' : 'valid';
-    const lsn = Math.min(pages.lsn, Number.MAX_SAFE_INTEGER);
-    return { state, lsn, digest, tuples: tuples.slice(0, SAMPLED_TUPLES) };
-  } finally {
-    segment.close();
-  }
+  using segment = new Segment(file, block, isDirect);
+  const found = segment.read(block, 1);
+  if (found !== 1)
+    return { state: found === null ? 'invalid' : 'absent', lsn: 0, digest: 0, tuples: [] };
+  pages.select(0, block);
+  const tuples: number[] = [];
+  const visitor = { pointer: ignore, tuple: (digest: number) => void tuples.push(digest) };
+  const digest = pages.examine(format, hasChecksums, visitor);
+  if (digest === INVALID) return { state: 'invalid', lsn: 0, digest: pages.rawDigest, tuples: [] };
+  const state = digest === NEW_OR_ABSENT ? 'new' : 'valid';
+  const lsn = Math.min(pages.lsn, Number.MAX_SAFE_INTEGER);
+  return { state, lsn, digest, tuples: tuples.slice(0, SAMPLED_TUPLES) };
 }
 
 export const calls: ReaderCalls = {
@@ -119,13 +110,9 @@ export const calls: ReaderCalls = {
     files.map((file) => (files.length > MANY_FILES ? sizeOf(file, bytesIfListed) : sizeOf(file))),
 
   async bytes({ file }) {
-    const segment = new Segment(file, 0, false);
-    try {
-      // What cannot be read holds no commit.
-      return chunk.slice(0, (segment.read(0, CHUNK_BLOCKS) ?? 0) * PAGE_BYTES);
-    } finally {
-      segment.close();
-    }
+    using segment = new Segment(file, 0, false);
+    // What cannot be read holds no commit.
+    return chunk.slice(0, (segment.read(0, CHUNK_BLOCKS) ?? 0) * PAGE_BYTES);
   },
 
   async digests({ ranges, hasChecksums, horizon, pace }) {

@@ -107,7 +107,7 @@ export class Segment {
     }
   }
 
-  close(): void {
+  [Symbol.dispose](): void {
     if (this.#descriptor !== null) closeSync(this.#descriptor);
   }
 }

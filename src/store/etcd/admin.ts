@@ -245,6 +245,10 @@ export class EtcdAdmin {
     for (const endpoint of this.#endpoints.values()) endpoint.close();
   }
 
+  [Symbol.dispose](): void {
+    this.close();
+  }
+
   #endpoint(url: string): Endpoint {
     const { username, password = '', tls = {} } = this.#options;
     const login = username ? { username, password } : null;

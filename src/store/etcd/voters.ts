@@ -58,12 +58,8 @@ async function withEtcd<T>(
   work: (survey: Survey, admin: EtcdAdmin) => Promise<T>,
 ): Promise<T> {
   const { srv, tls = {}, urls } = options;
-  const admin = new EtcdAdmin(options, clock);
-  try {
-    return await work(await survey(admin, srv ? await resolveEtcd(srv, tls) : urls), admin);
-  } finally {
-    admin.close();
-  }
+  using admin = new EtcdAdmin(options, clock);
+  return await work(await survey(admin, srv ? await resolveEtcd(srv, tls) : urls), admin);
 }
 
 /** Asks the configured URLs, and the advertised ones of the voters that are not among them. */

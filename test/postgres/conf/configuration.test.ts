@@ -29,8 +29,10 @@ import { ManualClock } from '../../store/manual-clock.ts';
 /** What the running server answers. */
 const server = vi.hoisted(() => ({ ask: async (_text: string): Promise<object[]> => [] }));
 vi.mock('../../../src/postgres/sql/local-session.ts', () => ({
-  withOwnSession: async (_parts: unknown, _settings: string, work: (session: object) => unknown) =>
-    await work({ query: async (text: string) => await server.ask(text) }),
+  ownSession: () => ({
+    query: (text: string) => server.ask(text),
+    [Symbol.dispose]: () => undefined,
+  }),
 }));
 
 const upstream = { name: 'n2', host: '127.0.0.1', port: 5432 };

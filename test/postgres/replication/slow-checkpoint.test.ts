@@ -9,7 +9,7 @@ const clock = new ManualClock();
 /** The times of the checkpoint requests, and the names in force. */
 const server = vi.hoisted(() => ({ checkpoints: [] as number[], names: '' }));
 vi.mock('../../../src/postgres/sql/local-session.ts', () => ({
-  withOwnSession: async (_parts: Parts, _settings: string, work: (session: object) => unknown) => {
+  ownSession: () => {
     const query = async (text: string, ms: number): Promise<object[]> => {
       if (text === 'CHECKPOINT') {
         server.checkpoints.push(clock.now());
@@ -17,7 +17,7 @@ vi.mock('../../../src/postgres/sql/local-session.ts', () => ({
       }
       return [{ names: server.names, flushed: '0/1000' }];
     };
-    return await work({ query });
+    return { query, [Symbol.dispose]: () => undefined };
   },
 }));
 

@@ -12,7 +12,7 @@ import {
 } from '../../../src/postgres/options.ts';
 import { PostgresError } from '../../../src/postgres/postgres.ts';
 import { readUsers } from '../../../src/postgres/sql/encryption.ts';
-import { withOwnSession } from '../../../src/postgres/sql/local-session.ts';
+import { ownSession } from '../../../src/postgres/sql/local-session.ts';
 import { Authority, type Certificate } from '../../support/lab/certificates.ts';
 import { guarantee } from '../../support/lab/failures.ts';
 import {
@@ -93,7 +93,8 @@ async function own(node: Node, sql: string, superuser: Credentials = node.option
   const tools = new Tools(options.binDir, options.binNames);
   const configuration = new Configuration(options, places, listen, tools);
   const parts = { options, places, listen, clock, configuration, postmaster: { port: null } };
-  return await withOwnSession(parts, '', async (session) => await session.query(sql, 5_000));
+  using session = ownSession(parts, '');
+  return await session.query(sql, 5_000);
 }
 
 const OWN_TLS = `SELECT ssl::text, client_dn FROM pg_stat_ssl WHERE pid = pg_backend_pid()`;

@@ -26,20 +26,16 @@ export async function endPoolerSessions(
   const own = localAddress(address) === address ? [...machines, '127.0.0.1'] : machines;
   const mustEnd = ({ user, addr }: Row): boolean =>
     roles.has(user ?? '') && (user === cluster.roles.superuser || !own.includes(addr ?? ''));
-  const admin = pgbouncerConsole(machine, host, QUERY_MS);
-  try {
-    const clients = await admin.show('CLIENTS');
-    const remaining: Row[] = [];
-    for (const [name, ending] of Map.groupBy(clients.filter(mustEnd), (one) => one.database)) {
-      const isShared = clients.some((one) => one.database === name && !mustEnd(one));
-      // Before version 1.24, clients have no id, and only all clients of a database can be ended.
-      if (ending.every(({ id }) => id != null))
-        for (const { id } of ending) await admin.disconnect(Number(id));
-      else if (isShared || name === CONSOLE) remaining.push(...ending);
-      else await admin.disconnectAll(name ?? '');
-    }
-    return [...new Set(remaining.map(({ user, addr }) => `${user} from ${addr}`))];
-  } finally {
-    admin.close();
+  using admin = pgbouncerConsole(machine, host, QUERY_MS);
+  const clients = await admin.show('CLIENTS');
+  const remaining: Row[] = [];
+  for (const [name, ending] of Map.groupBy(clients.filter(mustEnd), (one) => one.database)) {
+    const isShared = clients.some((one) => one.database === name && !mustEnd(one));
+    // Before version 1.24, clients have no id, and only all clients of a database can be ended.
+    if (ending.every(({ id }) => id != null))
+      for (const { id } of ending) await admin.disconnect(Number(id));
+    else if (isShared || name === CONSOLE) remaining.push(...ending);
+    else await admin.disconnectAll(name ?? '');
   }
+  return [...new Set(remaining.map(({ user, addr }) => `${user} from ${addr}`))];
 }

@@ -1,10 +1,11 @@
 /** Keeps a change of the secrets from cutting the cluster off from its backups. */
-import { cp, mkdtemp, rm, writeFile } from 'node:fs/promises';
+
+import { cp, rm, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { repositoryProblem } from '../../../backup/access-check.ts';
 import { sectionOf } from '../../../backup/pgbackrest.ts';
 import { clock } from '../../../base/clock.ts';
-import { exists } from '../../../base/files.ts';
+import { exists, temporaryFolder } from '../../../base/files.ts';
 import { nameInFile, repoOf, repositoriesOf } from '../../../config/backup.ts';
 import type { Config } from '../../../config/config.ts';
 import { PASSPHRASE_OPTION, STORED_OPTION } from '../../../config/schema/backup.ts';
@@ -61,24 +62,20 @@ export async function problemAfter(
     (STORED_OPTION.test(name) && nameInFile(name, repoOf(config)) !== null) ||
     named.some(([, path]) => path === join(layout.secrets, name));
   if (![...changes.keys()].some(isUsed)) return null;
-  const folder = await mkdtemp(join(layout.lib, 'secrets-'));
-  try {
-    if (await exists(layout.secrets))
-      await cp(layout.secrets, folder, { recursive: true, dereference: true });
-    for (const [name, value] of changes) {
-      await rm(join(folder, name), { force: true });
-      if (value !== null) await writeFile(join(folder, name), value, { mode: 0o600 });
-    }
-    const moved = named.map(([option, path]) => [
-      option,
-      dirname(path) === layout.secrets ? join(folder, basename(path)) : path,
-    ]);
-    const backup = { ...section, option_files: Object.fromEntries(moved) };
-    return await repositoryProblem(clock, {
-      ...config,
-      tenure: { ...config.tenure, backup, secrets_dir: folder },
-    });
-  } finally {
-    await rm(folder, { recursive: true, force: true });
+  await using folder = await temporaryFolder('secrets-', layout.lib);
+  if (await exists(layout.secrets))
+    await cp(layout.secrets, folder.path, { recursive: true, dereference: true });
+  for (const [name, value] of changes) {
+    await rm(join(folder.path, name), { force: true });
+    if (value !== null) await writeFile(join(folder.path, name), value, { mode: 0o600 });
   }
+  const moved = named.map(([option, path]) => [
+    option,
+    dirname(path) === layout.secrets ? join(folder.path, basename(path)) : path,
+  ]);
+  const backup = { ...section, option_files: Object.fromEntries(moved) };
+  return await repositoryProblem(clock, {
+    ...config,
+    tenure: { ...config.tenure, backup, secrets_dir: folder.path },
+  });
 }

@@ -58,7 +58,7 @@ export async function inspectExternalEtcd(
     names: { authority: '--etcd-cacert', own: '--etcd-cert' },
   };
   const urls = hosts.map((host) => `${protocol}://${host}`);
-  const etcd = new EtcdAdmin(
+  using etcd = new EtcdAdmin(
     { urls, tls, ...(username && password && { username, password }) },
     clock,
   );
@@ -85,7 +85,5 @@ export async function inspectExternalEtcd(
     };
   } catch (error) {
     return { hasCluster: false, problems: [messageOf(error)] };
-  } finally {
-    etcd.close();
   }
 }

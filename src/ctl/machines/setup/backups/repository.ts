@@ -1,5 +1,6 @@
 /** The repositories that the options of `init` name, before the machine has a configuration. */
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+
+import { writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { withIoTimeout } from '../../../../backup/access-check.ts';
@@ -10,6 +11,7 @@ import { PgBackRest } from '../../../../backup/pgbackrest.ts';
 import type { Task } from '../../../../backup/task.ts';
 import { clock } from '../../../../base/clock.ts';
 import { messageOf } from '../../../../base/errors.ts';
+import { temporaryFolder } from '../../../../base/files.ts';
 import type { Config } from '../../../../config/config.ts';
 import { loadTree } from '../../../../config/load.ts';
 import type { Tree } from '../../../../config/merge.ts';
@@ -99,14 +101,10 @@ export async function withSecrets<T>(
   work: (config: Config, folder: string) => Promise<T>,
   parent: string = tmpdir(),
 ): Promise<T> {
-  const folder = await mkdtemp(join(parent, 'tenure-'));
-  try {
-    for (const [name, value] of secrets)
-      await writeFile(join(folder, name), value, { mode: 0o600 });
-    return await work(repositoryConfig(section, folder), folder);
-  } finally {
-    await rm(folder, { recursive: true, force: true });
-  }
+  await using folder = await temporaryFolder('tenure-', parent);
+  for (const [name, value] of secrets)
+    await writeFile(join(folder.path, name), value, { mode: 0o600 });
+  return await work(repositoryConfig(section, folder.path), folder.path);
 }
 
 /** @param workDir for a long copy: holds the temporary files, so that the next run removes those of a killed one */

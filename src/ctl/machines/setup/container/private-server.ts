@@ -1,10 +1,10 @@
 /** Runs PostgreSQL before the daemon does: on a data directory, or on a temporary copy of its catalogs. */
-import { cp, mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+
+import { cp, mkdir, readdir, writeFile } from 'node:fs/promises';
 import { basename, dirname, join, relative } from 'node:path';
 import { clock } from '../../../../base/clock.ts';
 import { messageOf } from '../../../../base/errors.ts';
-import { exists, readIfThere } from '../../../../base/files.ts';
+import { exists, readIfThere, temporaryFolder } from '../../../../base/files.ts';
 import { shellQuoted } from '../../../../base/shell.ts';
 import { DEFAULT_PORTS } from '../../../../machines/layout.ts';
 import { type Sql, socketSql } from '../../../../machines/postgres/sql.ts';
@@ -33,11 +33,6 @@ export interface Server {
   readonly dataDir: string;
   readonly superuser: string;
   readonly settings: Readonly<Record<string, string>>;
-}
-
-async function withFolder<T>(work: (folder: string) => Promise<T>): Promise<T> {
-  const folder = await mkdtemp(join(tmpdir(), 'tenure-adopt-'));
-  return await work(folder).finally(() => rm(folder, { recursive: true, force: true }));
 }
 
 type Directories = Pick<Server, 'binDir' | 'dataDir'>;
@@ -71,26 +66,28 @@ export async function startServer(
   }
 }
 
-export function withPrivateServer<T>(server: Server, work: (sql: Sql) => Promise<T>): Promise<T> {
-  return withFolder(async (folder) => {
-    const hba = join(folder, 'pg_hba.conf');
-    await writeFile(hba, 'local all all trust\n');
-    const settings = {
-      ...server.settings,
-      ...privateSettings(await dataVersion(server)),
-      port: String(DEFAULT_PORTS.postgres),
-      hba_file: hba,
-      unix_socket_directories: folder,
-    };
-    await startServer({ ...server, settings }, join(folder, 'log'));
-    const session = { settings: SESSION, timeoutMs: 7 * DAY_SECONDS * 1000 };
-    const sql = socketSql(folder, DEFAULT_PORTS.postgres, server.superuser, session);
-    try {
-      return await work(sql);
-    } finally {
-      await stopServer(server);
-    }
-  });
+export async function withPrivateServer<T>(
+  server: Server,
+  work: (sql: Sql) => Promise<T>,
+): Promise<T> {
+  await using folder = await temporaryFolder('tenure-adopt-');
+  const hba = join(folder.path, 'pg_hba.conf');
+  await writeFile(hba, 'local all all trust\n');
+  const settings = {
+    ...server.settings,
+    ...privateSettings(await dataVersion(server)),
+    port: String(DEFAULT_PORTS.postgres),
+    hba_file: hba,
+    unix_socket_directories: folder.path,
+  };
+  await startServer({ ...server, settings }, join(folder.path, 'log'));
+  const session = { settings: SESSION, timeoutMs: 7 * DAY_SECONDS * 1000 };
+  const sql = socketSql(folder.path, DEFAULT_PORTS.postgres, server.superuser, session);
+  try {
+    return await work(sql);
+  } finally {
+    await stopServer(server);
+  }
 }
 
 function isCatalog(path: string): boolean {
@@ -132,24 +129,22 @@ async function bootstrapSuperuser(binDir: string, dataDir: string): Promise<stri
 }
 
 /** Answers queries about a cleanly stopped server, and writes nothing to its directory. */
-export function withCatalogCopy<T>(
+export async function withCatalogCopy<T>(
   binDir: string,
   source: string,
   work: (sql: Sql, copy: Server) => Promise<T>,
 ): Promise<T> {
-  return withFolder(async (dataDir) => {
-    const filter = (path: string): boolean => isCatalog(relative(source, path));
-    await cp(source, dataDir, { recursive: true, dereference: true, filter });
-    for (const name of EMPTY_FOLDERS.split(' '))
-      await mkdir(join(dataDir, `pg_${name}`), { recursive: true });
-    await writeFile(join(dataDir, 'postgresql.conf'), 'fsync = off\nshared_buffers = 16MB\n');
-    await output(join(binDir, 'pg_resetwal'), dataDir);
-    const superuser = await copyingMissed(source, dataDir, () =>
-      bootstrapSuperuser(binDir, dataDir),
-    );
-    const copy = { binDir, dataDir, superuser, settings: {} };
-    return await withPrivateServer(copy, (sql) =>
-      work((...query) => copyingMissed(source, dataDir, () => sql(...query)), copy),
-    );
-  });
+  await using folder = await temporaryFolder('tenure-adopt-');
+  const dataDir = folder.path;
+  const filter = (path: string): boolean => isCatalog(relative(source, path));
+  await cp(source, dataDir, { recursive: true, dereference: true, filter });
+  for (const name of EMPTY_FOLDERS.split(' '))
+    await mkdir(join(dataDir, `pg_${name}`), { recursive: true });
+  await writeFile(join(dataDir, 'postgresql.conf'), 'fsync = off\nshared_buffers = 16MB\n');
+  await output(join(binDir, 'pg_resetwal'), dataDir);
+  const superuser = await copyingMissed(source, dataDir, () => bootstrapSuperuser(binDir, dataDir));
+  const copy = { binDir, dataDir, superuser, settings: {} };
+  return await withPrivateServer(copy, (sql) =>
+    work((...query) => copyingMissed(source, dataDir, () => sql(...query)), copy),
+  );
 }
