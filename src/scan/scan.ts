@@ -22,8 +22,6 @@ import { type OnRead, Sweep } from './sweep.ts';
 
 export interface ScanOptions {
   readonly pace: Pace;
-  /** Scans only this database. */
-  readonly databaseOid?: number;
 }
 
 export interface Peer extends Copy {
@@ -50,7 +48,7 @@ const CONFIRM_MS: Readonly<Record<Pace, number>> = { limited: 1_800_000, full: 6
 /** Never rejects. */
 export async function runScan(
   { clock, own, peers }: Copies,
-  { pace, databaseOid }: ScanOptions,
+  { pace }: ScanOptions,
   signal: AbortSignal,
   { onDamage, onRead }: Listeners = {},
 ): Promise<ScanResult> {
@@ -65,12 +63,11 @@ export async function runScan(
       group.peers.some((peer) => peer === group.primary) || (await own.flush(0)).isPrimary;
     if (pace === 'full' && hasPrimary) await group.align('now', { ...inquiry, waitMs: JOIN_MS });
     const sweep = new Sweep(inquiry, pace, onRead);
-    if (databaseOid === undefined) await sweep.read(await transactionFiles(own.server));
+    await sweep.read(await transactionFiles(own.server));
     for (const database of await listDatabases(own.server))
-      if ((databaseOid ?? database.oid) === database.oid)
-        await scanDatabase(inquiry, sweep, database);
+      await scanDatabase(inquiry, sweep, database);
     await sweep.finish();
-    if (databaseOid === undefined) await findLostCommits(inquiry);
+    await findLostCommits(inquiry);
   } catch (error) {
     findings.fail(signal.aborted ? 'the scan was cancelled' : messageOf(error));
   }

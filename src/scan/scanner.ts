@@ -155,22 +155,18 @@ export class Scanner implements ScanService {
   }
 
   #enqueue(options: ScanOptions, callers: Iterable<(result: ScanResult) => void>): void {
-    const same = this.#waiting.find(
-      ({ options: other }) =>
-        other.pace === options.pace && other.databaseOid === options.databaseOid,
-    );
+    const same = this.#waiting.find((one) => one.options.pace === options.pace);
     if (same === undefined) this.#waiting.push({ options, callers: new Set(callers) });
     else for (const caller of callers) same.callers.add(caller);
   }
 
-  /** Takes the next request out of the queue, together with the callers of all that it covers. */
+  /** Takes the next request out of the queue, together with the callers of all others, which it covers. */
   #next(): Request | undefined {
     const wanted = this.#waiting.filter(({ callers }) => callers.size > 0);
     const { options } = wanted.find(({ options }) => options.pace === 'full') ?? wanted[0] ?? {};
     if (options === undefined) return undefined;
-    const covered = wanted.filter((one) => one.options.databaseOid === options.databaseOid);
-    this.#waiting = wanted.filter((one) => !covered.includes(one));
-    return { options, callers: new Set(covered.flatMap(({ callers }) => [...callers])) };
+    this.#waiting = [];
+    return { options, callers: new Set(wanted.flatMap(({ callers }) => [...callers])) };
   }
 
   async #work(): Promise<void> {
@@ -187,7 +183,7 @@ export class Scanner implements ScanService {
       ]);
       if (stop.signal.aborted) this.#enqueue(request.options, request.callers);
       else {
-        if (!signal.aborted && request.options.databaseOid === undefined) this.#report(result);
+        if (!signal.aborted) this.#report(result);
         for (const caller of request.callers) caller(result);
       }
     }
