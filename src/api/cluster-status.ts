@@ -39,7 +39,7 @@ export const STATUS_ROUTES: readonly Route[] = [
     path: '/api/db/node/diagnostics',
     summary: "Show this member's last diagnostics (read by daemons)",
     handle: async ({ operator, caller: { memberKey } }) => {
-      const diagnostics = memberKey && (await operator?.diagnosticsFor?.(memberKey));
+      const diagnostics = memberKey && (await operator?.diagnosticsFor(memberKey));
       return diagnostics ? reply(200, { ...diagnostics }) : reply(404, NOT_A_MEMBER);
     },
     responses: { 200: ['The body of POST /api/db/diagnostics.', anyObject], 404: NOT_A_MEMBER },

@@ -1,9 +1,9 @@
 /** The routes that `tenurectl drain` and `undrain` use. */
+
 import { z } from 'zod';
-import { messageOf } from '../base/errors.ts';
 import { etcdVotersSchema } from '../protocol/etcd-voters.ts';
-import { type Operator, type Reply, reply } from './operator.ts';
-import { type Route, withSchema } from './route.ts';
+import { type Operator, reply } from './operator.ts';
+import { outcomeOf, type Route, withSchema } from './route.ts';
 
 const NO_ETCD = 'This server does not use etcd for its callers.';
 
@@ -23,14 +23,6 @@ const DrainedBody = z.object({
 const TARGET = 'to must be the decimal id of an etcd member';
 const LeaderBody = z.object({ to: z.string(TARGET).regex(/^\d+$/, TARGET) });
 
-async function answer(what: string, work: Promise<Reply> | undefined): Promise<Reply> {
-  try {
-    return (await work) ?? reply(501, NO_ETCD);
-  } catch (error) {
-    return reply(503, `this member cannot ${what}: ${messageOf(error)}`);
-  }
-}
-
 export const DRAIN_ROUTES: readonly Route[] = [
   {
     kind: 'write',
@@ -38,15 +30,14 @@ export const DRAIN_ROUTES: readonly Route[] = [
     path: '/api/db/keys/drained',
     summary: 'Mark a member as drained, or end that, without any check (used by tenurectl)',
     handle: withSchema(DrainedBody, ({ drains }: Operator, { name, drain }) =>
-      answer(
-        'write to etcd',
-        drains?.write(name, drain).then(() => reply(200, 'Recorded')),
+      outcomeOf(
+        drains.write(name, drain).then(() => 'Recorded'),
+        'this member cannot write to etcd: ',
       ),
     ),
     responses: {
       200: 'The key was written or deleted.',
       400: 'A field is missing or invalid.',
-      501: NO_ETCD,
       503: 'This member cannot write to etcd.',
     },
   },
@@ -55,10 +46,12 @@ export const DRAIN_ROUTES: readonly Route[] = [
     path: '/api/db/etcd',
     summary: "List etcd's voters, and which of them run on this machine (used by tenurectl)",
     handle: ({ operator }) =>
-      answer(
-        "list etcd's members",
-        operator?.drains?.etcdVoters().then((voters) => reply(200, { voters })),
-      ),
+      operator
+        ? outcomeOf(
+            operator.drains.etcdVoters().then((voters) => ({ voters })),
+            "this member cannot list etcd's members: ",
+          )
+        : reply(501, NO_ETCD),
     responses: {
       200: ['The voting members of etcd.', etcdVotersSchema],
       501: NO_ETCD,
@@ -71,15 +64,14 @@ export const DRAIN_ROUTES: readonly Route[] = [
     path: '/api/db/etcd/leader',
     summary: "Move etcd's leadership to another of its members (used by tenurectl)",
     handle: withSchema(LeaderBody, ({ drains }: Operator, { to }) =>
-      answer(
-        "move etcd's leadership",
-        drains?.moveEtcdLeader(to).then(() => reply(200, 'Moved')),
+      outcomeOf(
+        drains.moveEtcdLeader(to).then(() => 'Moved'),
+        "this member cannot move etcd's leadership: ",
       ),
     ),
     responses: {
       200: 'That member leads etcd.',
       400: 'The id is missing or invalid.',
-      501: NO_ETCD,
       503: 'etcd refused or did not answer.',
     },
   },

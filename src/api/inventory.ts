@@ -11,7 +11,7 @@ export const INVENTORY_ROUTE: ReadRoute = {
   path: '/api/db/inventory',
   summary: 'List the software that this member lacks, and the unlogged tables (used by tenurectl)',
   handle: async ({ operator }) => {
-    const found = await operator?.inventory?.();
+    const found = await operator?.inventory();
     if (found === undefined) return reply(501, NO_INVENTORY);
     return found.known ? reply(200, { ...found.value }) : reply(503, found.why);
   },

@@ -1,16 +1,16 @@
 /** The routes through which `tenurectl` reads and writes etcd when it has only a token. */
-import { messageOf } from '../base/errors.ts';
+
 import { publicKeysSchema } from '../protocol/public-keys.ts';
 import { DRAIN_ROUTES } from './drain.ts';
 import { anyObject, problem } from './openapi/schemas.ts';
 import { reply } from './operator.ts';
 import { recordRoute } from './record-route.ts';
 import type { Route } from './route.ts';
+import { outcomeOf } from './route.ts';
 import { swapConfig } from './write/config.ts';
 import { putProcedure } from './write/procedure.ts';
 
 const NO_KEYS = 'This server does not read etcd for its callers.';
-const NO_WRITES = 'This server does not write to etcd for its callers.';
 
 export const KEY_ROUTES: readonly Route[] = [
   {
@@ -18,10 +18,9 @@ export const KEY_ROUTES: readonly Route[] = [
     path: '/api/db/keys',
     summary: "Read the cluster's keys from etcd (used by tenurectl)",
     handle: ({ operator }) =>
-      operator?.publicKeys?.().then(
-        (keys) => reply(200, keys),
-        (error: unknown) => reply(503, `this member cannot read etcd: ${messageOf(error)}`),
-      ) ?? reply(501, NO_KEYS),
+      operator
+        ? outcomeOf(operator.publicKeys(), 'this member cannot read etcd: ')
+        : reply(501, NO_KEYS),
     responses: {
       200: ['The keys, without those of tokens, backups and poolers.', publicKeysSchema],
       501: NO_KEYS,
@@ -51,15 +50,10 @@ export const KEY_ROUTES: readonly Route[] = [
       200: ['The new `modRevision`.', anyObject],
       400: 'A field is missing or invalid.',
       409: 'The record has another revision.',
-      501: NO_WRITES,
       503: 'This member cannot write to etcd.',
     },
   },
   ...DRAIN_ROUTES,
-  recordRoute('expected', {
-    title: 'expected members',
-    unsupported: NO_WRITES,
-    written: () => 'Recorded',
-  }),
-  recordRoute('silences', { title: 'silences', unsupported: NO_WRITES, written: () => 'Recorded' }),
+  recordRoute('expected', { title: 'expected members', written: () => 'Recorded' }),
+  recordRoute('silences', { title: 'silences', written: () => 'Recorded' }),
 ];

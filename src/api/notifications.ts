@@ -9,7 +9,7 @@ export const NOTIFICATION_ROUTES: readonly Route[] = [
     kind: 'read',
     path: NOTIFICATIONS_PATH,
     summary: 'Show the announced and pending notifications (read by daemons)',
-    handle: ({ operator }) => reply(200, operator?.notifications?.peerState() ?? {}),
+    handle: ({ operator }) => reply(200, operator?.notifications.peerState() ?? {}),
     responses: { 200: ['The journal; empty on a member without notifications.', anyObject] },
   },
   {
@@ -17,8 +17,7 @@ export const NOTIFICATION_ROUTES: readonly Route[] = [
     method: 'POST',
     path: `${NOTIFICATIONS_PATH}/test`,
     summary: 'Send a test message from this member to each receiver',
-    handle: async ({ notifications }) =>
-      reply(200, (await notifications?.test()) ?? { results: [] }),
+    handle: async ({ notifications }) => reply(200, await notifications.test()),
     responses: { 200: ['The outcome for each receiver.', testReplySchema] },
   },
 ];

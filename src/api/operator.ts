@@ -2,6 +2,7 @@
 
 import type { Clock } from '../base/clock.ts';
 import type { PeerTls } from '../base/net/http.ts';
+import type { Tree } from '../base/objects.ts';
 import type { Drain } from '../core/model/drain.ts';
 import type { Known } from '../core/model/known.ts';
 import type {
@@ -73,43 +74,43 @@ export interface Access {
 export interface StatusMonitor {
   /** About a second old at most. With `fresh`, waits for a collection that starts after the call. */
   clusterStatus(options?: { readonly fresh?: boolean }): Promise<ClusterStatus>;
-  nodeReport(): Promise<Readonly<Record<string, unknown>>>;
+  nodeReport(): Promise<Tree>;
 }
 
 export interface Operator {
   readonly monitor?: StatusMonitor;
-  readonly scanner?: ScanService;
-  readonly damage?: {
+  readonly scanner: ScanService;
+  readonly damage: {
     /** On this member. @throws Error */
     checkNow(): Promise<void>;
     /** Makes these members run their check. Never rejects. */
     checkOn(members: ClusterView['members']): Promise<void>;
   };
   /** About a second old at most. Undefined: no pooler is configured. */
-  readonly pools?: () => Promise<readonly PoolerReport<readonly Pool[]>[]> | undefined;
+  readonly pools: () => Promise<readonly PoolerReport<readonly Pool[]>[]> | undefined;
   readonly clock: Clock;
   readonly store: Pick<Store, 'read' | 'writeFailover' | 'deleteFailover' | 'replaceConfig'>;
-  readonly tokensKey?: Pick<LoginKey, 'read' | 'replace'>;
-  readonly writeProcedure?: (write: ProcedureWrite) => Promise<number | null>;
-  readonly drains?: {
+  readonly tokensKey: Pick<LoginKey, 'read' | 'replace'>;
+  readonly writeProcedure: (write: ProcedureWrite) => Promise<number | null>;
+  readonly drains: {
     write(name: string, drain: Drain | null): Promise<void>;
     etcdVoters(): Promise<readonly EtcdVoter[]>;
     moveEtcdLeader(to: string): Promise<void>;
   };
-  readonly upgrade?: {
+  readonly upgrade: {
     check(request: CheckRequest): Promise<UpgradeCheck>;
     /** False: the key has another revision. @throws TypeError the record is invalid */
     replace(record: unknown, modRevision: number): Promise<boolean>;
   };
-  readonly restore?: {
+  readonly restore: {
     check(request: RestoreCheckRequest): Promise<RestoreCheck>;
-    replace: NonNullable<Operator['upgrade']>['replace'];
+    replace: Operator['upgrade']['replace'];
   };
-  readonly expected?: Pick<NonNullable<Operator['upgrade']>, 'replace'>;
-  readonly silences?: Pick<NonNullable<Operator['upgrade']>, 'replace'>;
+  readonly expected: Pick<Operator['upgrade'], 'replace'>;
+  readonly silences: Pick<Operator['upgrade'], 'replace'>;
   /** Reads etcd after the call. */
-  readonly publicKeys?: () => Promise<PublicKeys>;
-  readonly configHistory?: () => Promise<readonly ConfigVersion[]>;
+  readonly publicKeys: () => Promise<PublicKeys>;
+  readonly configHistory: () => Promise<readonly ConfigVersion[]>;
   readonly peers: {
     ask(
       members: readonly { readonly name: string; readonly apiUrl: string | null }[],
@@ -117,27 +118,23 @@ export interface Operator {
     ): Promise<PeerFacts[]>;
   };
   /** For requests that are forwarded to another member. */
-  readonly peerTls?: () => PeerTls;
+  readonly peerTls: () => PeerTls;
   readonly requests: RequestDesk;
   /** Receives the results that the cluster status shows. */
-  readonly actions?: Pick<ActionLog, 'begin'>;
+  readonly actions: Pick<ActionLog, 'begin'>;
   readonly snapshot: () => Snapshot;
   /** Calls `listener` whenever etcd or this member may have changed. Returns a function that unsubscribes. */
   readonly onChange: (listener: () => void) => () => void;
   /** Wakes the HA loop. */
   readonly hint: (why: string) => void;
   /** The last `/config` that this daemon observed, or null. */
-  readonly lastConfig: () => Readonly<Record<string, unknown>> | null;
+  readonly lastConfig: () => Tree | null;
   /** The settings that this member would have with the given `/config`. */
-  readonly settingsBy: (config: Readonly<Record<string, unknown>>) => Settings;
+  readonly settingsBy: (config: Tree) => Settings;
   /** One line for each value of a new `/config` that cannot be used. */
-  readonly checkConfig: (
-    before: Readonly<Record<string, unknown>>,
-    after: Readonly<Record<string, unknown>>,
-    cluster: ClusterView,
-  ) => readonly string[];
+  readonly checkConfig: (before: Tree, after: Tree, cluster: ClusterView) => readonly string[];
   /** Tries a change of `/config` against the members' machines. */
-  readonly configChecks?: {
+  readonly configChecks: {
     here(change: ConfigChange): Promise<ConfigCheck>;
     everywhere(
       change: ConfigChange,
@@ -145,14 +142,9 @@ export interface Operator {
     ): Promise<Pick<ConfigCheck, 'problems' | 'warnings'>>;
   };
   /** One line for each part of a change that is accepted, but will not take effect. */
-  readonly configWarnings?: (
-    before: Readonly<Record<string, unknown>>,
-    after: Readonly<Record<string, unknown>>,
-  ) => readonly string[];
+  readonly configWarnings: (before: Tree, after: Tree) => readonly string[];
   /** The same `/config` as Patroni reads it: without units. */
-  readonly plainConfig: (
-    config: Readonly<Record<string, unknown>>,
-  ) => Readonly<Record<string, unknown>>;
+  readonly plainConfig: (config: Tree) => Tree;
   /**
    * Handles a leader's request to continue without etcd. Returns null if this member agrees, and otherwise the refusal.
    * @throws Error the promise cannot be written to disk
@@ -164,12 +156,12 @@ export interface Operator {
   }) => Promise<{ readonly status: number; readonly text: string } | null>;
   /** This member's part of `tenurectl report`. */
   readonly report?: ((queryText: boolean) => Promise<{ gzip: string }>) | undefined;
-  readonly inventory?: () => Promise<Known<Inventory>>;
-  readonly diagnose?: () => Promise<Diagnostics>;
+  readonly inventory: () => Promise<Known<Inventory>>;
+  readonly diagnose: () => Promise<Diagnostics>;
   /** The last collection. Null: there is none, or the key is not that of a member. */
-  readonly diagnosticsFor?: (memberKey: string) => Promise<Diagnostics | null>;
-  readonly notifications?: {
-    peerState(): Readonly<Record<string, unknown>> | undefined;
+  readonly diagnosticsFor: (memberKey: string) => Promise<Diagnostics | null>;
+  readonly notifications: {
+    peerState(): Tree | undefined;
     test(): Promise<TestReply>;
   };
   /** Reloads the configuration, as SIGHUP does. */
@@ -190,7 +182,7 @@ export function settingsNow(operator: Operator, cluster: ClusterView | null): Se
 export interface Reply {
   readonly status: number;
   /** Plain text, or JSON when it is an object. */
-  readonly body: string | Readonly<Record<string, unknown>>;
+  readonly body: string | Tree;
   /** Tenure's additions go into headers, so that the body stays as Patroni's. */
   readonly headers?: Readonly<Record<string, string>>;
   /** The caller's reason for the request. It is logged, not sent. */

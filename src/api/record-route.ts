@@ -11,13 +11,12 @@ const Write = z.object({
 
 export interface Texts {
   readonly title: string;
-  readonly unsupported: string;
   readonly written: (record: Readonly<Record<string, unknown>>) => string;
 }
 
 export function recordRoute(
   key: 'upgrade' | 'restore' | 'expected' | 'silences',
-  { title, unsupported, written }: Texts,
+  { title, written }: Texts,
 ): Route {
   return {
     kind: 'write',
@@ -25,7 +24,6 @@ export function recordRoute(
     path: `/api/db/keys/${key}`,
     summary: `Replace the record of the ${title} unless it has changed (used by tenurectl)`,
     handle: withSchema(Write, async ({ [key]: store }: Operator, { record, modRevision }) => {
-      if (store === undefined) return reply(501, unsupported);
       try {
         return (await store.replace(record, modRevision))
           ? reply(200, written(record))
@@ -38,7 +36,6 @@ export function recordRoute(
       200: 'The record was written.',
       400: 'A field is missing or invalid.',
       409: 'The record has another revision.',
-      501: unsupported,
       503: 'This member cannot write to etcd.',
     },
   };

@@ -11,10 +11,7 @@ interface Procedure<Request> extends Texts {
   readonly request: z.ZodType<Request>;
   readonly invalid: string;
   readonly response: LazySchema;
-  readonly check: (
-    operator: Operator,
-    request: Request,
-  ) => Promise<Record<string, unknown>> | undefined;
+  readonly check: (operator: Operator, request: Request) => Promise<Record<string, unknown>>;
 }
 
 function routes<Request>(key: 'upgrade' | 'restore', procedure: Procedure<Request>): Route[] {
@@ -23,14 +20,12 @@ function routes<Request>(key: 'upgrade' | 'restore', procedure: Procedure<Reques
     method: 'POST',
     path: `/api/db/${key}/check`,
     summary: `Check this member for a ${procedure.title} (used by tenurectl)`,
-    handle: withSchema(procedure.request, async (operator: Operator, request) => {
-      const result = await procedure.check(operator, request);
-      return result ? reply(200, result) : reply(501, procedure.unsupported);
-    }),
+    handle: withSchema(procedure.request, async (operator: Operator, request) =>
+      reply(200, await procedure.check(operator, request)),
+    ),
     responses: {
       200: ['What stands in the way, and the facts for the plan.', procedure.response],
       400: procedure.invalid,
-      501: procedure.unsupported,
     },
   };
   return [check, recordRoute(key, procedure)];
@@ -39,20 +34,18 @@ function routes<Request>(key: 'upgrade' | 'restore', procedure: Procedure<Reques
 export const REPLACEMENT_ROUTES: readonly Route[] = [
   ...routes('upgrade', {
     title: 'major upgrade',
-    unsupported: 'This server does not upgrade PostgreSQL.',
     request: checkRequestSchema(),
     invalid: 'A field is missing or invalid.',
     response: upgradeCheckSchema,
-    check: ({ upgrade }, request) => upgrade?.check(request),
+    check: ({ upgrade }, request) => upgrade.check(request),
     written: ({ phase }) => `the upgrade is in phase ${phase}`,
   }),
   ...routes('restore', {
     title: 'restore in place',
-    unsupported: 'This server does not restore in place.',
     request: restoreCheckRequestSchema(),
     invalid: 'A field is invalid.',
     response: restoreCheckSchema,
-    check: ({ restore }, request) => restore?.check(request),
+    check: ({ restore }, request) => restore.check(request),
     written: (record) => restoreLine(record as RestoreRecord) ?? 'no restore is open',
   }),
 ];

@@ -1,9 +1,8 @@
 /** The route that `tenurectl report` reads. */
 
-import { messageOf } from '../base/errors.ts';
 import { packedPartSchema, reportRequestSchema } from '../protocol/report.ts';
 import { type Operator, reply } from './operator.ts';
-import { type Route, withSchema } from './route.ts';
+import { outcomeOf, type Route, withSchema } from './route.ts';
 
 const NO_REPORT = 'This server does not collect reports.';
 
@@ -13,13 +12,9 @@ export const REPORT_ROUTE: Route = {
   path: '/api/db/report',
   summary: "Collect this member's configuration and logs for tenurectl report; changes nothing",
   optionalBody: true,
-  handle: withSchema(reportRequestSchema, async ({ report }: Operator, { queryText }) => {
-    if (report === undefined) return reply(501, NO_REPORT);
-    return await report(queryText).then(
-      (part) => reply(200, part),
-      (error: unknown) => reply(503, messageOf(error)),
-    );
-  }),
+  handle: withSchema(reportRequestSchema, async ({ report }: Operator, { queryText }) =>
+    report ? await outcomeOf(report(queryText)) : reply(501, NO_REPORT),
+  ),
   responses: {
     200: ['The files without their secrets, as compressed JSON in Base64.', packedPartSchema],
     400: 'A field is invalid.',

@@ -1,5 +1,7 @@
 /** The kinds of entry in the route table, and how a handler declares its input. */
+
 import type { z } from 'zod';
+import { messageOf } from '../base/errors.ts';
 import type { ClusterStatus } from '../protocol/cluster-status.ts';
 import type { Snapshot, StatusSource } from '../status/status.ts';
 import type { View } from './answer.ts';
@@ -36,6 +38,14 @@ export function withSchema<Context, Input>(
 
 export function firstIssue({ issues, message }: z.ZodError): Reply {
   return reply(400, issues[0]?.message ?? message);
+}
+
+/** Answers 200 with the result of `work`, or 503 with its error. @param failure goes before the error's text */
+export function outcomeOf(work: Promise<Reply['body']>, failure = ''): Promise<Reply> {
+  return work.then(
+    (body) => reply(200, body),
+    (error: unknown) => reply(503, failure + messageOf(error)),
+  );
 }
 
 /** A schema that only the OpenAPI document needs, so an idle daemon never builds it. */

@@ -1,6 +1,6 @@
 /** The route of `tenurectl scan`, and those through which a scan reads the other members. */
+
 import type { z } from 'zod';
-import { messageOf } from '../base/errors.ts';
 import {
   type CallRequest,
   SCAN_CALLS,
@@ -9,9 +9,8 @@ import {
   scanResultSchema,
 } from '../protocol/scan.ts';
 import { reply } from './operator.ts';
-import { type Route, type WriteContext, withSchema } from './route.ts';
+import { outcomeOf, type Route, type WriteContext, withSchema } from './route.ts';
 
-const NO_SCANS = 'This server does not scan its data.';
 const INVALID = 'A field is missing or invalid.';
 
 const SCAN_ROUTE: Route = {
@@ -21,12 +20,11 @@ const SCAN_ROUTE: Route = {
   summary: "Scan this member's data and compare them with the other members; waits for the result",
   optionalBody: true,
   handle: withSchema(scanRequestSchema(), async ({ scanner, signal }: WriteContext, options) =>
-    scanner ? reply(200, { ...(await scanner.scan(options, signal)) }) : reply(501, NO_SCANS),
+    reply(200, { ...(await scanner.scan(options, signal)) }),
   ),
   responses: {
     200: ['The scan has ended. `outcome` says how.', scanResultSchema],
     400: INVALID,
-    501: NO_SCANS,
   },
 };
 
@@ -47,17 +45,12 @@ function callRoute(call: ScanCall): Route {
     path: `/api/db/scan/${call}`,
     summary: `${SUMMARIES[call]} (used by the scans of other members)`,
     periodic: true,
-    handle: withSchema(schema, async ({ scanner, signal }: WriteContext, body) => {
-      if (scanner === undefined) return reply(501, NO_SCANS);
-      return await scanner.answer(call, body, signal).then(
-        (found) => reply(200, { ...found }),
-        (error: unknown) => reply(503, messageOf(error)),
-      );
-    }),
+    handle: withSchema(schema, ({ scanner, signal }: WriteContext, body) =>
+      outcomeOf(scanner.answer(call, body, signal).then((found) => ({ ...found }))),
+    ),
     responses: {
       200: ['The answer.', answer],
       400: INVALID,
-      501: NO_SCANS,
       503: 'PostgreSQL does not answer, or its files cannot be read.',
     },
   };

@@ -71,8 +71,7 @@ async function answer(
 ): Promise<Reply> {
   const noEtcd = reply(503, { error: 'no_store', message: PROBLEMS.no_store.message });
   if (operator === undefined) return noEtcd;
-  const sampler = samplers.get(operator) ?? new ClusterSampler(operator);
-  samplers.set(operator, sampler);
+  const sampler = samplers.getOrInsertComputed(operator, () => new ClusterSampler(operator));
   const sample = await sampler.sample();
   return sample === null ? noEtcd : reply(200, { ...(await plan(operator, sample, query)) });
 }
@@ -114,10 +113,10 @@ async function warningsOf(
   cluster: ClusterView,
   candidates: readonly string[],
 ): Promise<string[]> {
-  const own = await inventory?.();
-  const unlogged = own?.known
+  const own = await inventory();
+  const unlogged = own.known
     ? unloggedWarning(own.value)
-    : own && `unlogged tables were not checked: ${own.why}`;
+    : `unlogged tables were not checked: ${own.why}`;
   return [
     ...candidates.flatMap((name) => collationWarning(memberNamed(cluster, name)) ?? []),
     ...candidates.flatMap((name) => lackWarning(memberNamed(cluster, name)) ?? []),

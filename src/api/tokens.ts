@@ -16,7 +16,6 @@ const MOST_TOKENS = 200;
 /** Attempts when other requests change the key at the same time. */
 const ATTEMPTS = 5;
 
-const NO_TOKENS = 'This server does not manage tokens.';
 const NO_LOGIN =
   'set restapi.authentication on every member first: it is the login of the members, and remains when tokens are lost';
 
@@ -51,7 +50,6 @@ export const TOKEN_ROUTES: readonly Route[] = [
       201: ['The token.', newTokenSchema],
       400: 'The name or the role is invalid.',
       409: 'The name is in use, there are too many tokens, or restapi.authentication is not set.',
-      501: NO_TOKENS,
     },
   },
   {
@@ -67,7 +65,6 @@ export const TOKEN_ROUTES: readonly Route[] = [
       ],
       404: 'There is no such token.',
       409: 'The tokens changed concurrently.',
-      501: NO_TOKENS,
     },
   },
 ];
@@ -112,7 +109,6 @@ async function change(
   { tokensKey }: WriteContext,
   edit: (tokens: readonly StoredToken[]) => StoredToken[] | Reply,
 ): Promise<Reply | null> {
-  if (tokensKey === undefined) return reply(501, NO_TOKENS);
   for (let attempt = 0; attempt < ATTEMPTS; attempt += 1) {
     const found = await tokensKey.read();
     const edited = edit((found && decodeTokens(found.value)) ?? []);

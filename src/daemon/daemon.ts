@@ -640,7 +640,7 @@ export class Daemon {
     });
   }
 
-  #drains(): NonNullable<Operator['drains']> {
+  #drains(): Operator['drains'] {
     const voters = new SingleFlight(() =>
       readVoters(
         this.#credentials.tls.store,

@@ -75,7 +75,30 @@ export class Scene {
   }
 
   get operator(): Operator {
+    const absent = (): Promise<never> => Promise.reject(new Error('the scene does not have it'));
+    const record = { check: absent, replace: absent };
     return {
+      scanner: { scan: absent, answer: absent },
+      damage: { checkNow: absent, checkOn: async () => undefined },
+      pools: () => undefined,
+      tokensKey: { read: absent, replace: absent },
+      writeProcedure: absent,
+      drains: { write: absent, etcdVoters: absent, moveEtcdLeader: absent },
+      upgrade: record,
+      restore: record,
+      expected: record,
+      silences: record,
+      publicKeys: absent,
+      configHistory: absent,
+      configChecks: { here: absent, everywhere: async () => ({ problems: [], warnings: [] }) },
+      configWarnings: () => [],
+      inventory: async () => ({
+        known: true,
+        value: { missing: [], unknown: [], unlogged: { count: 0, names: [] } },
+      }),
+      diagnose: absent,
+      diagnosticsFor: async () => null,
+      notifications: { peerState: () => undefined, test: async () => ({ results: [] }) },
       clock: new RealClock(),
       store: {
         read: async () => (this.away ? new Promise(() => undefined) : this.view),

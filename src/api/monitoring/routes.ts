@@ -48,7 +48,7 @@ export const MONITORING_ROUTES: readonly Route[] = [
       if (operator?.monitor === undefined) return reply(501, NO_MONITOR);
       const [status, pools] = await Promise.all([
         operator.monitor.clusterStatus(),
-        operator.pools?.(),
+        operator.pools(),
       ]);
       return reply(200, views.connections(status, pools));
     },

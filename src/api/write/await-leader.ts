@@ -29,9 +29,9 @@ const LEAST_ROUNDS = 10;
 export async function awaitLeader(operator: Operator, awaited: Awaited): Promise<Reply> {
   const { action, from, candidate } = awaited;
   const move = `${action}${from === null ? '' : ` from ${from}`} to ${candidate ?? 'the best candidate'}`;
-  const report = operator.actions?.begin('leader', `The ${move} is in progress.`);
+  const report = operator.actions.begin('leader', `The ${move} is in progress.`);
   const [result, answer] = await untilEnded(operator, awaited);
-  report?.(replyAsResult(result, answer));
+  report(replyAsResult(result, answer));
   return answer;
 }
 

@@ -113,10 +113,7 @@ async function write(
   operator.hint('/config was changed');
   const paused = isPaused({ ...cluster, config: { kind: 'valid', values: after, modRevision } });
   if (paused !== isPaused(cluster)) void followPause(operator, paused);
-  const warnings = [
-    ...(operator.configWarnings?.(before, after) ?? []),
-    ...(found?.warnings ?? []),
-  ];
+  const warnings = [...operator.configWarnings(before, after), ...(found?.warnings ?? [])];
   return reply(200, after, warnings.join('; '));
 }
 

@@ -69,7 +69,6 @@ async function forward(
   const origin = URL.parse(member.apiUrl ?? '')?.origin ?? '';
   const url = URL.parse(`${origin}/api/db/members/${encodeURIComponent(name)}/${action}`);
   if (url === null) return reply(502, `the api_url of ${name} is missing or invalid`);
-  if (peerTls === undefined) return reply(501, `${self} does not forward requests`);
   // This daemon's client certificate must not admit a caller who has shown none.
   const { cert: _cert, key: _key, ...anonymous } = peerTls();
   const tls = caller.certified ? peerTls() : anonymous;

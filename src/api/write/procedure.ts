@@ -23,8 +23,6 @@ const Body = z.object({
 });
 
 export const putProcedure = withSchema(Body, async ({ writeProcedure }: Operator, write) => {
-  if (writeProcedure === undefined)
-    return reply(501, 'This server does not write to etcd for its callers.');
   try {
     const modRevision = await writeProcedure(write);
     return modRevision === null

@@ -17,7 +17,6 @@ export function replyAsResult(result: ActionResult['result'], answer: Reply): Ac
 /** A pause is in force only once every member has read it, and `/config` is answered before that. Never rejects. */
 export async function followPause(operator: Operator, paused: boolean): Promise<void> {
   const { actions, clock, store } = operator;
-  if (actions === undefined) return;
   const [what, done] = paused ? ['pause', 'paused'] : ['resume', 'resumed'];
   const report = actions.begin('pause', `The ${what} is stored, and the members are applying it.`);
   const limitMs = operator.snapshot().settings.loopWaitMs + PAUSE_MARGIN_MS;

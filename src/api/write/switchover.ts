@@ -115,7 +115,7 @@ async function withCheckedCandidates(
 ): Promise<ClusterView> {
   const cluster = await store.read();
   const isNow = requested === 'switchover' && body.scheduled_at === undefined;
-  if (!isNow || damage === undefined || body.leader !== cluster.leader?.name) return cluster;
+  if (!isNow || body.leader !== cluster.leader?.name) return cluster;
   const candidate = body.candidate ?? body.member ?? null;
   await damage.checkOn(
     cluster.members.filter(

@@ -14,7 +14,7 @@ const MAX_WAITING = 8;
 export function configChecker(
   subject: () => Subject,
   peers: () => Access,
-): NonNullable<Operator['configChecks']> {
+): Operator['configChecks'] {
   // One check runs at a time, because each starts processes and could block a thread on a hung disk.
   const inTurn = pLimit(1);
   const here = async (change: ConfigChange): Promise<ConfigCheck> => {
