@@ -17,7 +17,7 @@ import {
 } from './codec/tenure-keys.ts';
 import { type Compare, type KeyValue, type Operation, StoreUnavailable } from './keyvalue.ts';
 import { leadershipCompares } from './lease-renewal.ts';
-import { repeatIfOutcomeUnknown } from './repeatable-txn.ts';
+import { putIfUnchanged } from './put-if-unchanged.ts';
 import { withoutNewest } from './reset/returned-reservations.ts';
 import type { CampaignResult, Leadership } from './store.ts';
 import { takeoverTerms } from './takeover.ts';
@@ -135,15 +135,12 @@ function replaceReservations(
   budget: Budget,
 ): Promise<boolean> {
   const { leader, timeline } = calls.keys;
-  const compare = [
-    ...leadershipCompares(leader, leadership),
-    { key: timeline, modRevision: seen.revision },
-  ];
-  return repeatIfOutcomeUnknown(budget, async (repeated) => {
-    const get = [{ get: timeline }];
-    const answer = await calls.transact(compare, [{ put: timeline, value }], get, budget);
-    return answer.succeeded || (repeated && answer.reads[0]?.value === value);
-  });
+  const guards = leadershipCompares(leader, leadership);
+  return putIfUnchanged(
+    calls,
+    { key: timeline, value, modRevision: seen.revision, guards },
+    budget,
+  );
 }
 
 /**

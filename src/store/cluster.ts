@@ -34,7 +34,7 @@ import { grantLease, leaseRemaining } from './leases.ts';
 import { LoginKey } from './login-key.ts';
 import * as operators from './operators.ts';
 import { writeProcedure } from './procedure.ts';
-import { writeRecord } from './record-write.ts';
+import { putIfUnchanged } from './put-if-unchanged.ts';
 import { repeatIfOutcomeUnknown } from './repeatable-txn.ts';
 import { FormerReservations, restoreReservations } from './reset/former-reservations.ts';
 import { LastElection } from './reset/last-election.ts';
@@ -496,7 +496,8 @@ export class ClusterStore implements Store {
   async writeList(list: keyof HealthLists, value: unknown, modRevision: number): Promise<boolean> {
     const record = LIST_PARSERS[list](value);
     if (record === null) throw new TypeError(`the record is not valid for tenure/${list}`);
-    return await writeRecord(this.#calls, { key: this.#calls.keys[list], record, modRevision });
+    const key = this.#calls.keys[list];
+    return await putIfUnchanged(this.#calls, { key, value: JSON.stringify(record), modRevision });
   }
 
   writeProcedure(write: ProcedureWrite): Promise<number | null> {

@@ -2,9 +2,10 @@
  * A key with logins of the REST API: `tenure/tokens` or `tenure/rest-password`. Its value comes from the HA loop's own
  * reads and stays out of the ClusterView, so it costs no request and cannot influence a decision.
  */
+
 import type { Calls } from './calls.ts';
 import type { KeyValue } from './keyvalue.ts';
-import { repeatIfOutcomeUnknown } from './repeatable-txn.ts';
+import { putIfUnchanged } from './put-if-unchanged.ts';
 
 export class LoginKey {
   /** Receives the value from each read of the cluster, or null if the key is absent. Must not throw. */
@@ -36,16 +37,7 @@ export class LoginKey {
 
   /** Writes the key if it still has `modRevision` (0 for an absent key). */
   async replace(value: string, modRevision: number): Promise<boolean> {
-    const key = this.#key;
-    const budget = this.#calls.budget();
-    const written = await repeatIfOutcomeUnknown(budget, async (repeated) => {
-      const [compare, put] = [
-        { key, modRevision },
-        { put: key, value },
-      ];
-      const answer = await this.#calls.transact([compare], [put], [{ get: key }], budget);
-      return answer.succeeded || (repeated && answer.reads[0]?.value === value);
-    });
+    const written = await putIfUnchanged(this.#calls, { key: this.#key, value, modRevision });
     if (written) {
       // The change applies on this member before its caller gets the answer.
       this.#reported = ++this.#begun;

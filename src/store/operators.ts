@@ -8,6 +8,7 @@ import { configHistoryPrefix } from './codec/config-versions.ts';
 import { compactJson } from './codec/json.ts';
 import { isDenied } from './config-history.ts';
 import type { KeyValue } from './keyvalue.ts';
+import { putIfUnchanged } from './put-if-unchanged.ts';
 import { repeatIfOutcomeUnknown } from './repeatable-txn.ts';
 
 /** etcd allows at most 128 operations in one transaction. */
@@ -48,13 +49,8 @@ export async function deleteFailover(
   modRevision: number,
   budget: Budget,
 ): Promise<boolean> {
-  const { failover } = calls.keys;
-  const put = { put: failover, value: NO_FAILOVER };
-  return repeatIfOutcomeUnknown(budget, async (repeated) => {
-    const compare = [{ key: failover, modRevision }];
-    const answer = await calls.transact(compare, [put], [{ get: failover }], budget);
-    return answer.succeeded || (repeated && answer.reads[0]?.value === NO_FAILOVER);
-  });
+  const write = { key: calls.keys.failover, value: NO_FAILOVER, modRevision };
+  return await putIfUnchanged(calls, write, budget);
 }
 
 /**

@@ -6,7 +6,7 @@ import type { Calls } from './calls.ts';
 import { encodeSync, restoredInitialize } from './codec/codecs.ts';
 import { parseRestore } from './codec/restore-key.ts';
 import { encodeElected, encodeReservations } from './codec/tenure-keys.ts';
-import { writeRecord } from './record-write.ts';
+import { putIfUnchanged } from './put-if-unchanged.ts';
 import { resetStatus } from './status-reset.ts';
 
 export class RestoreKey {
@@ -20,7 +20,8 @@ export class RestoreKey {
   async replace(value: unknown, modRevision: number): Promise<boolean> {
     const record = parseRestore(value);
     if (record === null) throw new TypeError('the record of the restore is invalid');
-    return await writeRecord(this.#calls, { key: this.#calls.keys.restore, record, modRevision });
+    const key = this.#calls.keys.restore;
+    return await putIfUnchanged(this.#calls, { key, value: JSON.stringify(record), modRevision });
   }
 
   /**
@@ -45,9 +46,9 @@ export class RestoreKey {
     const sync = encodeSync({ leader: source, standbys: [], quorum: 0 });
     const { status, optime, unconfirmed, handover, floor, demotion, failover } = keys;
     const outdated = [optime, unconfirmed, handover, floor, demotion, failover];
-    return await writeRecord(this.#calls, {
+    return await putIfUnchanged(this.#calls, {
       key: keys.restore,
-      record: { last },
+      value: JSON.stringify({ last }),
       modRevision: seen.restore?.modRevision ?? 0,
       guards: [
         { key: keys.leader, modRevision: seen.leader?.modRevision ?? 0 },

@@ -9,7 +9,7 @@ import { encodeReservations } from './codec/tenure-keys.ts';
 import { parseUpgrade } from './codec/upgrade-key.ts';
 import type { Compare, Operation } from './keyvalue.ts';
 import { leadershipCompares } from './lease-renewal.ts';
-import { writeRecord } from './record-write.ts';
+import { putIfUnchanged } from './put-if-unchanged.ts';
 import { resetStatus } from './status-reset.ts';
 import type { Leadership } from './store.ts';
 
@@ -92,7 +92,7 @@ export class UpgradeKey {
   ): Promise<boolean> {
     const parsed = parseUpgrade(record);
     if (parsed === null) throw new TypeError('the record of the upgrade is invalid');
-    const key = this.#calls.keys.upgrade;
-    return await writeRecord(this.#calls, { key, record: parsed, modRevision, guards, more });
+    const [key, value] = [this.#calls.keys.upgrade, JSON.stringify(parsed)];
+    return await putIfUnchanged(this.#calls, { key, value, modRevision, guards, more });
   }
 }

@@ -1,8 +1,3 @@
-/**
- * Sends each call to the etcd endpoints in turn, starting with the last one that responded. Each attempt has its own
- * deadline, which leaves time for the others. A slow read also goes to the next endpoint in parallel. This file decides
- * which failures are retried within a call.
- */
 import { handleType } from 'cockatiel';
 import type { Etcd3, IResponseHeader } from 'etcd3';
 import { type Clock, within } from '../../base/clock.ts';
@@ -342,13 +337,9 @@ export class Endpoints {
       const { header } = await client.cluster.memberList({}, { deadline });
       return header.cluster_id === clusterId;
     };
-    try {
-      return await within(this.#clock, ms, url, ask());
-    } catch {
-      return false;
-    } finally {
-      endpoint.close();
-    }
+    return await within(this.#clock, ms, url, ask())
+      .catch(() => false)
+      .finally(() => endpoint.close());
   }
 
   /** Starts over with these endpoints. What is known of the etcd cluster's identity stays. */

@@ -3,6 +3,7 @@
  * endpoint. When the stream ends, it reports a gap and opens another. The library's own watcher is not used, because it
  * stops silently after a compaction and hangs after a token expires.
  */
+import { once } from 'node:events';
 import type { Etcd3, IWatchResponse } from 'etcd3';
 import { type Clock, within } from '../../base/clock.ts';
 import type { Change } from '../keyvalue.ts';
@@ -83,7 +84,7 @@ export class EtcdWatch {
     };
     try {
       const opening = within(this.#clock, CREATION_MS, 'watch', open());
-      const stream = await Promise.race([opening, aborted(leave)]);
+      const stream = await Promise.race([opening, once(leave, 'abort').then(() => null)]);
       if (stream === null) {
         opening.then(discard, () => undefined);
         used.abandoned = true;
@@ -153,12 +154,6 @@ export function changesOf(answer: IWatchResponse): Change[] {
     const deleted = String(type).toUpperCase() === 'DELETE';
     const modRevision = Number(kv.mod_revision);
     return { key: kv.key.toString(), value: deleted ? null : kv.value.toString(), modRevision };
-  });
-}
-
-function aborted(signal: AbortSignal): Promise<null> {
-  return new Promise((resolve) => {
-    signal.addEventListener('abort', () => resolve(null), { once: true });
   });
 }
 

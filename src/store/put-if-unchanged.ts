@@ -1,11 +1,11 @@
-/** The compare-and-set with which a command and the members advance the record of an upgrade or a restore. */
+/** The compare-and-set of one key, which is repeated if its outcome is unknown. */
 import type { Calls } from './calls.ts';
 import type { Compare, Operation } from './keyvalue.ts';
 import { repeatIfOutcomeUnknown } from './repeatable-txn.ts';
 
-interface RecordWrite {
+interface Write {
   readonly key: string;
-  readonly record: object;
+  readonly value: string;
   /** 0 for an absent key. */
   readonly modRevision: number;
   readonly guards?: readonly Compare[];
@@ -14,11 +14,11 @@ interface RecordWrite {
 }
 
 /** False: the key has changed, or a guard has failed. */
-export async function writeRecord(
+export async function putIfUnchanged(
   calls: Calls,
-  { key, record, modRevision, guards = [], more = [] }: RecordWrite,
+  { key, value, modRevision, guards = [], more = [] }: Write,
+  budget = calls.budget(),
 ): Promise<boolean> {
-  const [value, budget] = [JSON.stringify(record), calls.budget()];
   const compare = [{ key, modRevision }, ...guards];
   const then = [{ put: key, value }, ...more];
   return await repeatIfOutcomeUnknown(budget, async (repeated) => {
