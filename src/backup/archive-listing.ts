@@ -58,9 +58,7 @@ export class ArchiveListing implements Segments {
       // V8's substring would keep the whole piece in memory.
       const name = Buffer.from(match).toString();
       if (size === 0 || this.has(name)) this.#unusable.add(name);
-      const times = this.#times.get(directoryOf(name)) ?? [];
-      times[indexOf(name)] = time * 1000;
-      this.#times.set(directoryOf(name), times);
+      this.#times.getOrInsert(directoryOf(name), [])[indexOf(name)] = time * 1000;
     }
   }
 

@@ -161,16 +161,19 @@ export function someOf(items: readonly string[], shown = 3): string {
   return items.slice(0, shown).join(', ') + more;
 }
 
-/** Paths relative to the data directory. pgBackRest lists them only for one backup at a time. */
+/** pgBackRest lists page errors and tablespaces only for one backup at a time. */
+async function detailsOf(task: Task, tool: PgBackRest, label: string) {
+  const output = await tool.run(task, ['info'], { output: 'json', set: label }, INFO);
+  return infoSchema.parse(JSON.parse(output))[0].backup;
+}
+
+/** Paths relative to the data directory. */
 export async function readPageErrors(
   task: Task,
   tool: PgBackRest,
   label: string,
 ): Promise<string[]> {
-  const [info] = infoSchema.parse(
-    JSON.parse(await tool.run(task, ['info'], { output: 'json', set: label }, INFO)),
-  );
-  return info.backup.flatMap((backup) => backup['error-list'] ?? []);
+  return (await detailsOf(task, tool, label)).flatMap((backup) => backup['error-list'] ?? []);
 }
 
 /** With their locations on the member whose files were copied. */
@@ -179,10 +182,7 @@ export async function readTablespaces(
   tool: PgBackRest,
   label: string,
 ): Promise<{ readonly oid: number; readonly destination: string }[]> {
-  const [info] = infoSchema.parse(
-    JSON.parse(await tool.run(task, ['info'], { output: 'json', set: label }, INFO)),
-  );
-  return info.backup.flatMap((backup) => backup.tablespace ?? []);
+  return (await detailsOf(task, tool, label)).flatMap((backup) => backup.tablespace ?? []);
 }
 
 /** A sentence that names the backup, the member and the files. Null: the backup is clean. */

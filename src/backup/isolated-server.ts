@@ -6,6 +6,7 @@
 import { open, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { escapeIdentifier } from 'pg';
+import { succeeds } from '../base/attempt.ts';
 import { readIfThere, temporaryFolder, writeAtomically } from '../base/files.ts';
 import { identify, type ProcessIdentity, signalProcess } from '../base/proc.ts';
 import { settingLine } from '../postgres/conf/conftext.ts';
@@ -148,10 +149,7 @@ async function serve(
 }
 
 function logsIn(connect: Connect): Promise<boolean> {
-  return connect('postgres', (session) => session.query('SELECT', DEFAULT_LOGIN_MS)).then(
-    () => true,
-    () => false,
-  );
+  return succeeds(connect('postgres', (session) => session.query('SELECT', DEFAULT_LOGIN_MS)));
 }
 
 /** Single-user mode needs no role's name, and goes on after the error for a role that exists. */

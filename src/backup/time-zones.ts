@@ -1,4 +1,5 @@
 /** Time zones as people write them: offsets, abbreviations and IANA names. Offsets are minutes east of UTC. */
+import { orElse } from '../base/errors.ts';
 
 type LocalTime = Temporal.PlainDateTime;
 
@@ -87,12 +88,7 @@ export function offsetOf(zone: string, time: LocalTime, ownZone: string): number
 function isName(zone: string): boolean {
   // ICU also takes abbreviations such as BST, in meanings of its own.
   if (!/^[a-z]+\/|^[a-z]{5,}$/i.test(zone)) return false;
-  try {
-    new Temporal.ZonedDateTime(0n, zone);
-    return true;
-  } catch {
-    return false;
-  }
+  return orElse(() => new Temporal.ZonedDateTime(0n, zone), null) !== null;
 }
 
 /** None in the hour that the clocks skip, two in the hour that they repeat. */

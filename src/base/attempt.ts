@@ -13,6 +13,14 @@ export async function asKnown<T>(work: Promise<T>): Promise<Outcome<T>> {
   }
 }
 
+/** For work whose failure needs no report. Never rejects. */
+export function succeeds(work: Promise<unknown>): Promise<boolean> {
+  return work.then(
+    () => true,
+    () => false,
+  );
+}
+
 /** Never rejects. A timeout does not cancel the work. */
 export function attempt<T>(
   clock: Clock,

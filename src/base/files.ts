@@ -146,11 +146,8 @@ export function isMissing(error: unknown): boolean {
 
 /** Returns 0640 if the group can read the data directory, otherwise 0600, as PostgreSQL does. */
 export async function fileMode(dataDir: string): Promise<number> {
-  try {
-    return ((await stat(dataDir)).mode & 0o050) === 0o050 ? 0o640 : 0o600;
-  } catch {
-    return 0o600;
-  }
+  const { mode } = await stat(dataDir).catch(() => ({ mode: 0 }));
+  return (mode & 0o050) === 0o050 ? 0o640 : 0o600;
 }
 
 /** Null when there is no such file. @throws any other error (S4) */

@@ -131,11 +131,7 @@ export class Measures {
   jobFinished({ kind, startedAt, stoppingSince, outcome }: FinishedJob): void {
     if (outcome === null) return;
     const { ok, endedAt } = outcome;
-    const known = this.jobs.get(kind) ?? { ok: 0, failed: 0 };
-    this.jobs.set(kind, {
-      ok: known.ok + (ok ? 1 : 0),
-      failed: known.failed + (ok ? 0 : 1),
-    });
+    this.jobs.getOrInsert(kind, { ok: 0, failed: 0 })[ok ? 'ok' : 'failed'] += 1;
     if (!ok) return;
     if (kind === 'promote') this.#promoted(startedAt, endedAt);
     if (kind === 'handover' && stoppingSince !== undefined) {

@@ -2,8 +2,10 @@
  * Identifies processes by pid and start time, because the kernel reuses pids (rule S1). All calls are
  * synchronous, and process data come from /proc, which a hung disk does not block.
  */
+
 import { closeSync, openSync, readdirSync, readFileSync, readSync, statSync } from 'node:fs';
 import { constants } from 'node:os';
+import { orElse } from './errors.ts';
 
 export interface ProcessIdentity {
   readonly pid: number;
@@ -22,11 +24,7 @@ export interface ProcessEntry extends ProcessIdentity {
 
 /** Returns null for a missing process or a zombie, which kill(pid, 0) would report as alive (field D60). */
 export function readProcess(pid: number): ProcessEntry | null {
-  try {
-    return readProcessOrThrow(pid);
-  } catch {
-    return null;
-  }
+  return orElse(() => readProcessOrThrow(pid), null);
 }
 
 /** Errors which mean that the process has exited, or belongs to another user and is hidden. */
@@ -84,22 +82,14 @@ export function parseStat(text: string): ProcessEntry | null {
 
 /** Whether this exact process runs. Also true if that is unknown, as without a free descriptor (rule S4). */
 export function isAlive(identity: ProcessIdentity): boolean {
-  try {
-    return readProcessOrThrow(identity.pid)?.startTicks === identity.startTicks;
-  } catch {
-    return true;
-  }
+  return orElse(() => readProcessOrThrow(identity.pid)?.startTicks === identity.startTicks, true);
 }
 
 export const BOOT_ID_FILE = '/proc/sys/kernel/random/boot_id';
 
 /** Differs after each boot; null: unknown. Pids and start times repeat, so a stored identity needs it too. */
 export function bootId(): string | null {
-  try {
-    return readFileSync(BOOT_ID_FILE, 'utf8');
-  } catch {
-    return null;
-  }
+  return orElse(() => readFileSync(BOOT_ID_FILE, 'utf8'), null);
 }
 
 export function identify(pid: number): ProcessIdentity | null {
@@ -110,23 +100,15 @@ export function identify(pid: number): ProcessIdentity | null {
 /** Signals this exact process. Returns false if it has exited or its identity cannot be verified. */
 export function signalProcess(identity: ProcessIdentity, signal: NodeJS.Signals): boolean {
   if (readProcess(identity.pid)?.startTicks !== identity.startTicks) return false;
-  try {
-    process.kill(identity.pid, signal);
-    return true;
-  } catch {
-    return false;
-  }
+  return orElse(() => process.kill(identity.pid, signal), false);
 }
 
 /** Whether the process has been sent this signal and has yet to handle it, as while it is stopped. Null: unknown. */
 export function isSignalPending(pid: number, signal: NodeJS.Signals): boolean | null {
-  try {
-    const mask = /^ShdPnd:\s*(\w+)/m.exec(readFileSync(`/proc/${pid}/status`, 'latin1'))?.[1];
-    if (mask === undefined) return null;
-    return ((BigInt(`0x${mask}`) >> BigInt(constants.signals[signal] - 1)) & 1n) === 1n;
-  } catch {
-    return null;
-  }
+  const status = orElse(() => readFileSync(`/proc/${pid}/status`, 'latin1'), '');
+  const mask = /^ShdPnd:\s*(\w+)/m.exec(status)?.[1];
+  if (mask === undefined) return null;
+  return ((BigInt(`0x${mask}`) >> BigInt(constants.signals[signal] - 1)) & 1n) === 1n;
 }
 
 /**
@@ -150,12 +132,8 @@ export function allProcesses(): ProcessEntry[] {
 export type DirectoryKey = string;
 
 export function directoryKey(path: string): DirectoryKey | null {
-  try {
-    const { dev, ino } = statSync(path, { bigint: true });
-    return `${dev}:${ino}`;
-  } catch {
-    return null;
-  }
+  const found = orElse(() => statSync(path, { bigint: true }), null);
+  return found && `${found.dev}:${found.ino}`;
 }
 
 /** Without statx, libuv reports ctime as the birth time. procfs has no birth times, which reveals that. */
@@ -166,12 +144,8 @@ const BIRTHS_KNOWN = statSync('/proc', { bigint: true, throwIfNoEntry: false })?
  * possibly for another cluster's.
  */
 export function uniqueDirectoryKey(path: string): DirectoryKey | null {
-  try {
-    const { dev, ino, birthtimeNs } = statSync(path, { bigint: true });
-    return `${dev}:${ino}:${BIRTHS_KNOWN ? birthtimeNs : 0}`;
-  } catch {
-    return null;
-  }
+  const found = orElse(() => statSync(path, { bigint: true }), null);
+  return found && `${found.dev}:${found.ino}:${BIRTHS_KNOWN ? found.birthtimeNs : 0}`;
 }
 
 /** Returns false if this result of {@link uniqueDirectoryKey} has only a device and an inode. */
@@ -186,11 +160,8 @@ export function workingDirectory(pid: number): DirectoryKey | null {
 
 /** Arguments of a process, its program first; [] when they cannot be read. */
 export function processArguments(pid: number): string[] {
-  try {
-    return readFileSync(`/proc/${pid}/cmdline`, 'utf8').replace(/\0+$/, '').split('\0');
-  } catch {
-    return [];
-  }
+  const text = orElse(() => readFileSync(`/proc/${pid}/cmdline`, 'utf8'), null);
+  return text?.replace(/\0+$/, '').split('\0') ?? [];
 }
 
 /** What ps shows: PostgreSQL writes there what the process is doing. '' when it cannot be read. */

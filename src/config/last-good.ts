@@ -138,11 +138,7 @@ function lineIn(text: string, at: readonly string[]): string | null {
 }
 
 function readKept(file: string): Kept | null {
-  try {
-    const kept: unknown = JSON.parse(readFileSync(file, 'utf8'));
-    if (!isObject(kept) || !isObject(kept.tree) || typeof kept.source !== 'string') return null;
-    return { source: kept.source, savedAt: String(kept.savedAt), tree: kept.tree };
-  } catch {
-    return null;
-  }
+  const kept: unknown = orElse(() => JSON.parse(readFileSync(file, 'utf8')), null);
+  if (!isObject(kept) || !isObject(kept.tree) || typeof kept.source !== 'string') return null;
+  return { source: kept.source, savedAt: String(kept.savedAt), tree: kept.tree };
 }

@@ -2,8 +2,9 @@
  * The connection to one guard process (bin/tenure-guard). It opens the guard's own pipes through /proc, so
  * a hung disk cannot block it and a restarted daemon can reconnect. No call blocks.
  */
+
 import { closeSync, constants, openSync, readSync, writeSync } from 'node:fs';
-import { messageOf } from '../base/errors.ts';
+import { messageOf, orElse } from '../base/errors.ts';
 import { isAlive, type ProcessIdentity } from '../base/proc.ts';
 import type { GuardFacts } from '../core/model/model.ts';
 import { GuardError } from './guard.ts';
@@ -57,12 +58,8 @@ export class GuardLink {
   /** Returns false if the pipe is full or closed, which means that the guard is unusable. */
   send(line: string): boolean {
     if (!this.#open) return false;
-    try {
-      // A write shorter than PIPE_BUF is atomic.
-      return writeSync(this.#commandFd, `${line}\n`) > 0;
-    } catch {
-      return false;
-    }
+    // A write shorter than PIPE_BUF is atomic.
+    return orElse(() => writeSync(this.#commandFd, `${line}\n`) > 0, false);
   }
 
   /** Returns the replies that have arrived since the last call. */

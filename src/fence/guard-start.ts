@@ -1,10 +1,11 @@
 /** Starts a guard process, or finds those that a previous run of the daemon left. */
+
 import { readlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { execa } from 'execa';
 import { packageFile } from '../base/assets.ts';
 import { type Clock, within } from '../base/clock.ts';
-import { messageOf } from '../base/errors.ts';
+import { messageOf, orElse } from '../base/errors.ts';
 import {
   allProcesses,
   directoryKey,
@@ -43,11 +44,7 @@ function program(): string {
 
 /** Returns the mount namespace of a process, or null if it has exited or belongs to another user. */
 function mountNamespaceOf(process: string): string | null {
-  try {
-    return readlinkSync(`/proc/${process}/ns/mnt`);
-  } catch {
-    return null;
-  }
+  return orElse(() => readlinkSync(`/proc/${process}/ns/mnt`), null);
 }
 
 /**

@@ -7,7 +7,7 @@ import { rm, stat } from 'node:fs/promises';
 import { uptime } from 'node:os';
 import { packageFile } from '../base/assets.ts';
 import { type Clock, untilTick, within } from '../base/clock.ts';
-import { messageOf } from '../base/errors.ts';
+import { messageOf, orElse } from '../base/errors.ts';
 import { makePrivateFolder } from '../base/files.ts';
 import type { Log } from '../base/log/log.ts';
 import { isAlive, type ProcessIdentity, readProcess, signalProcess } from '../base/proc.ts';
@@ -308,12 +308,8 @@ export class GuardSupervisor implements Guard {
   /** Asks a guard for its state and adopts it if it answers. Returns null otherwise. */
   async #tryAdopt(identity: ProcessIdentity): Promise<GuardReply | null> {
     const { clock } = this.#options;
-    let link: GuardLink;
-    try {
-      link = new GuardLink(identity);
-    } catch {
-      return null;
-    }
+    const link = orElse(() => new GuardLink(identity), null);
+    if (link === null) return null;
     const id = this.#nextId();
     link.send(`${id} ask`);
     const until = clock.now() + ADOPT_MS;

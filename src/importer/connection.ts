@@ -1,4 +1,5 @@
 /** A cancellable connection to one side of an import. Values arrive as text. */
+import { addAbortListener } from 'node:events';
 import type { Socket } from 'node:net';
 import pLimit from 'p-limit';
 import type { Client } from 'pg';
@@ -172,13 +173,9 @@ export class Connection {
   }
 }
 
-function unlessAborted<T>(signal: AbortSignal, work: () => Promise<T>): Promise<T> {
-  return new Promise((resolve, reject) => {
-    signal.throwIfAborted();
-    const abort = (): void => reject(signal.reason);
-    signal.addEventListener('abort', abort, { once: true });
-    work()
-      .finally(() => signal.removeEventListener('abort', abort))
-      .then(resolve, reject);
-  });
+async function unlessAborted<T>(signal: AbortSignal, work: () => Promise<T>): Promise<T> {
+  signal.throwIfAborted();
+  const aborted = Promise.withResolvers<never>();
+  using _listener = addAbortListener(signal, () => aborted.reject(signal.reason));
+  return await Promise.race([aborted.promise, work()]);
 }

@@ -1,6 +1,8 @@
 /** Checks whether the leader's daemon and PostgreSQL answer at all. No login is needed, and any byte counts. */
+
 import { createConnection, isIP, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
+import { succeeds } from '../base/attempt.ts';
 import { addressOf, handshake, isReachable } from '../base/net/accepts.ts';
 import { lookup } from '../base/net/dns.ts';
 import type { PeerTls } from '../base/net/http.ts';
@@ -168,10 +170,7 @@ export function acceptsConnections(target: ProbeTarget, timeoutMs: number): Prom
       if (reachOf(error) !== 'unknown') throw error;
     }),
   );
-  return Promise.any(attempts).then(
-    () => true,
-    () => false,
-  );
+  return succeeds(Promise.any(attempts));
 }
 
 function ask(

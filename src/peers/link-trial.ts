@@ -2,9 +2,11 @@
  * Tries the link to another member with what a probe cannot show: many packets, large ones, and PostgreSQL's port. The
  * kernel completes the handshakes, so that their result does not depend on how busy the member is.
  */
+
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { connect } from 'node:net';
+import { succeeds } from '../base/attempt.ts';
 import { type Address, addressOf, handshake } from '../base/net/accepts.ts';
 import { lookup } from '../base/net/dns.ts';
 import { exchange, type PeerTls } from '../base/net/http.ts';
@@ -46,10 +48,7 @@ export async function tryLink(target: ProbeTarget, tls: PeerTls): Promise<LinkTr
  */
 function closesPromptly(address: Address): Promise<boolean> {
   const socket = connect({ ...address, lookup, signal: AbortSignal.timeout(HANDSHAKE_MS) });
-  return once(socket.end().resume(), 'end').then(
-    () => true,
-    () => false,
-  );
+  return succeeds(once(socket.end().resume(), 'end'));
 }
 
 function handshakes(address: Address, count: number): Promise<Reach[]> {

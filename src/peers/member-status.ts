@@ -1,6 +1,6 @@
 /** Fetches what a member reports about itself and about the cluster. */
 
-import { messageOf } from '../base/errors.ts';
+import { messageOf, orElse } from '../base/errors.ts';
 import { isObject } from '../base/objects.ts';
 import type { Binaries } from '../core/model/binaries.ts';
 import type { Member } from '../core/model/model.ts';
@@ -90,12 +90,8 @@ export async function clusterStatusOf(
 
 /** Empty unless the response is a JSON object. */
 export function fieldsOf<Body>(text: string): Partial<Body> {
-  try {
-    const body: unknown = JSON.parse(text);
-    return isObject(body) ? (body as Partial<Body>) : {};
-  } catch {
-    return {};
-  }
+  const body: unknown = orElse(() => JSON.parse(text), null);
+  return isObject(body) ? (body as Partial<Body>) : {};
 }
 
 export function refusalOf(member: string, { status, text }: Answer): string {

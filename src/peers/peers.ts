@@ -15,7 +15,7 @@ import {
   type RequestPayload,
 } from '../base/net/http.ts';
 import { tlsName } from '../base/net/tls.ts';
-import { cutToDepth } from '../core/model/input-limits.ts';
+import { parseJson } from '../core/model/input-limits.ts';
 import type { PeerFacts } from '../core/model/model.ts';
 import {
   lagOf,
@@ -262,12 +262,8 @@ const PeerReportBody = z.object({
 
 /** Parses a response to `GET /patroni`. The field `told` is Tenure's peer report. Never throws. */
 export function peerFacts(name: string, text: string): PeerFacts {
-  let json: unknown;
-  try {
-    json = cutToDepth(JSON.parse(text));
-  } catch {
-    return { name, answer: unknown('the response is not JSON') };
-  }
+  const json = parseJson(text);
+  if (json === undefined) return { name, answer: unknown('the response is not JSON') };
   const answer = answerOf(name, json);
   try {
     const { patroni, tenure } = PeerReportBody.parse(json);

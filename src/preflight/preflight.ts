@@ -6,6 +6,7 @@
 import { constants, type Stats } from 'node:fs';
 import { access, readFile, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { succeeds } from '../base/attempt.ts';
 import { postgresqlInForce } from '../config/bin-dir.ts';
 import { CACHE_FILE } from '../config/dynamic.ts';
 import {
@@ -73,10 +74,7 @@ export async function folderWarnings({ postgresql, tenure }: Config): Promise<re
   const owner = asRoot ? await stat(postgresql.data_dir).catch(() => null) : null;
   const allowed =
     owner === null
-      ? await access(place, constants.W_OK | constants.X_OK).then(
-          () => true,
-          () => false,
-        )
+      ? await succeeds(access(place, constants.W_OK | constants.X_OK))
       : mayWrite(await stat(place), owner);
   if (allowed) return [];
   return [

@@ -1,5 +1,7 @@
 /** A major upgrade from top to bottom. member-step.ts has the table of its states, and decides which step is due. */
+
 import { join } from 'node:path';
+import { succeeds } from '../base/attempt.ts';
 import { messageOf } from '../base/errors.ts';
 import { exists } from '../base/files.ts';
 import type { WarnOnce } from '../base/warn-once.ts';
@@ -238,11 +240,4 @@ async function undo(context: StepContext): Promise<void> {
   await undoConversion(context, journal);
   await journalFile.write({ ...journal, step: 'done', target: journal.former });
   parts.log('warning', `the data of PostgreSQL ${journal.former.version} are in place again`);
-}
-
-function succeeds(work: Promise<void>): Promise<boolean> {
-  return work.then(
-    () => true,
-    () => false,
-  );
 }

@@ -1,7 +1,9 @@
 /** The file `patroni.log` in `log.dir`, which is rotated to `.1`, `.2`, … as Patroni does. */
+
 import { closeSync, fchmodSync, fstatSync, mkdirSync, openSync } from 'node:fs';
 import { rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { unlessMissing } from '../files.ts';
 import type { Target } from './writer.ts';
 
 /** Patroni's file name, so that existing log collectors keep working. */
@@ -51,7 +53,7 @@ export class RotatingFile implements Target {
     this.#size = 0;
     for (let number = this.#options.kept; number > 0; number--) {
       const from = number === 1 ? this.#path : `${this.#path}.${number - 1}`;
-      await rename(from, `${this.#path}.${number}`).catch(ignoreMissing);
+      await rename(from, `${this.#path}.${number}`).catch(unlessMissing);
     }
     await rm(`${this.#path}.${this.#options.kept + 1}`, { force: true });
     const before = this.#fd;
@@ -64,8 +66,4 @@ export class RotatingFile implements Target {
     fchmodSync(fd, this.#options.mode);
     return fd;
   }
-}
-
-function ignoreMissing(error: unknown): void {
-  if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
 }

@@ -7,8 +7,10 @@
  * description that PostgreSQL inherits as it is. What cannot be opened again (a socket of the
  * service manager) is written through the event loop's own stream.
  */
+
 import { constants, fstatSync, openSync } from 'node:fs';
 import { Socket } from 'node:net';
+import { orElse } from '../errors.ts';
 import { type LogFile, RotatingFile } from './rotating.ts';
 import { FileWriter, fixedTarget, type OnRecovered, type Sink } from './writer.ts';
 
@@ -27,14 +29,8 @@ export function openFileSink(file: LogFile, maximum: number, onRecovered: OnReco
 }
 
 function openAgain(fd: number): number | null {
-  try {
-    return openSync(
-      `/proc/self/fd/${fd}`,
-      constants.O_WRONLY | constants.O_NONBLOCK | constants.O_NOCTTY,
-    );
-  } catch {
-    return null;
-  }
+  const flags = constants.O_WRONLY | constants.O_NONBLOCK | constants.O_NOCTTY;
+  return orElse(() => openSync(`/proc/self/fd/${fd}`, flags), null);
 }
 
 /** A stream of the event loop: does not block, and does not hold up the exit. */

@@ -1,5 +1,7 @@
 /** Tells a slow server from a machine that is gone: the kernel accepts connections for a process that gets no processor time. */
+
 import { connect } from 'node:net';
+import { succeeds } from '../attempt.ts';
 import { messageOf } from '../errors.ts';
 import { lookup } from './dns.ts';
 
@@ -27,10 +29,7 @@ export async function handshake({ host, port }: Address, timeoutMs: number): Pro
 }
 
 export function isReachable(host: string, port: number, timeoutMs = 3000): Promise<boolean> {
-  return handshake({ host, port }, timeoutMs).then(
-    () => true,
-    () => false,
-  );
+  return succeeds(handshake({ host, port }, timeoutMs));
 }
 
 /** Whether a request to `url` failed by a timeout, although its port accepts a connection now. Never rejects. */

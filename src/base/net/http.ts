@@ -161,8 +161,7 @@ function optionsOf({
   if (url.protocol === 'http:') return options;
   if (url.protocol !== 'https:') throw new Error(`${url.protocol} is neither http: nor https:`);
   const { names: _names, insecure, ...material } = tls;
-  const secureContext = contexts.get(tls) ?? createSecureContext(material);
-  contexts.set(tls, secureContext);
+  const secureContext = contexts.getOrInsertComputed(tls, () => createSecureContext(material));
   return { ...options, secureContext, rejectUnauthorized: !insecure };
 }
 

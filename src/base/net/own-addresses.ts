@@ -1,18 +1,16 @@
 /** The addresses at which other machines can reach this one. */
+
 import { readFileSync } from 'node:fs';
 import { type NetworkInterfaceInfo, networkInterfaces } from 'node:os';
+import { orElse } from '../errors.ts';
 import { ipv6Groups } from './networks.ts';
 
 /** IFA_F_TEMPORARY, in the fifth column of /proc/net/if_inet6. */
 const TEMPORARY = 0x01;
 
+/** Empty if the kernel has no IPv6. */
 function readIpv6Table(): string {
-  try {
-    return readFileSync('/proc/net/if_inet6', 'utf8');
-  } catch {
-    // The kernel has no IPv6.
-    return '';
-  }
+  return orElse(() => readFileSync('/proc/net/if_inet6', 'utf8'), '');
 }
 
 /** With privacy extensions (RFC 8981), outgoing connections use an address that the kernel replaces every day. */

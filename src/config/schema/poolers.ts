@@ -1,5 +1,7 @@
 /** The keys of the `tenure` section for PgBouncer. */
+
 import * as z from 'zod';
+import { orElse } from '../../base/errors.ts';
 import type { Credentials } from '../../postgres/options.ts';
 import { duration, secret } from './values.ts';
 
@@ -48,11 +50,8 @@ function parsePoolerUrl(text: string): PoolerUrl | string {
 }
 
 function decoded(parts: readonly string[]): string[] | null {
-  try {
-    return parts.some((part) => part.includes('%00')) ? null : parts.map(decodeURIComponent);
-  } catch {
-    return null;
-  }
+  if (parts.some((part) => part.includes('%00'))) return null;
+  return orElse(() => parts.map(decodeURIComponent), null);
 }
 
 const poolerUrl = z.string({ error: FORM }).transform((text, context): PoolerUrl => {

@@ -1,5 +1,6 @@
 /** Asks etcd and all members at once. A source that fails becomes an unknown fact. */
 
+import { asKnown } from '../../base/attempt.ts';
 import { messageOf } from '../../base/errors.ts';
 import { TlsError } from '../../base/net/tls.ts';
 import { isObject } from '../../base/objects.ts';
@@ -29,15 +30,9 @@ const unknown = (why: string): Known<never> => ({ known: false, why });
 /** @throws CtlError etcd has no such cluster */
 export async function gather(session: Session, options: readonly string[]): Promise<Facts> {
   const view = session.store.read().catch(() => null);
-  const own = session.inspectOwnEtcd?.().then(
-    (value) => ({ known: true, value }) as const,
-    (error: unknown) => unknown(messageOf(error)),
-  );
+  const own = session.inspectOwnEtcd && asKnown(session.inspectOwnEtcd());
   const services = askServices(session).catch((error: unknown) => unknown(messageOf(error)));
-  const rotation = session.inspectRotation?.().then(
-    (value) => ({ known: true, value }) as const,
-    (error: unknown) => unknown(messageOf(error)),
-  );
+  const rotation = session.inspectRotation && asKnown(session.inspectRotation());
   const otherSite = view.then((found) => otherSiteOf(session, found));
   const asked = askMembers(session).catch(async (error: unknown) => {
     // An etcd member with other data may be what hides the cluster.

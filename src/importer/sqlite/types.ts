@@ -2,7 +2,9 @@
  * Chooses PostgreSQL types for SQLite columns. SQLite stores any value in any column, so a column
  * gets the first candidate for its declared type that holds all its values exactly.
  */
+
 import { hash } from 'node:crypto';
+import { orElse } from '../../base/errors.ts';
 
 /** An INTEGER is a bigint, a REAL is a number. */
 export type Value = bigint | number | string | Uint8Array;
@@ -53,12 +55,7 @@ function uuidDigits(value: Value): string | null {
 }
 
 function isJson(text: string): boolean {
-  try {
-    JSON.parse(text);
-    return true;
-  } catch {
-    return false;
-  }
+  return orElse(() => JSON.parse(text), undefined) !== undefined;
 }
 
 export function asText(value: Value): string {

@@ -4,9 +4,10 @@
  * together have a quorum of the old etcd. A machine that does not answer delays it by about a second.
  * The daemon also waits while the machine lacks its address, because it may then be a copy.
  */
+
 import { existsSync } from 'node:fs';
 import { clock } from '../../base/clock.ts';
-import { messageOf } from '../../base/errors.ts';
+import { messageOf, orElse } from '../../base/errors.ts';
 import { parseBoolean } from '../../config/schema/values.ts';
 import type { ClusterView, Observation } from '../../core/model/model.ts';
 import { waitForSwitch } from '../adoption/files.ts';
@@ -100,12 +101,8 @@ export class DaemonCheck {
   }
 
   #serverRuns(): boolean {
-    try {
-      return instanceOf(daemonConfig(this.#layout)).findPostmaster() !== null;
-    } catch {
-      // The daemon reports an unusable configuration itself.
-      return false;
-    }
+    // The daemon reports an unusable configuration itself.
+    return orElse(() => instanceOf(daemonConfig(this.#layout)).findPostmaster(), null) !== null;
   }
 
   /** Asks the peers for notices, and exits if one excludes this machine. Never rejects, so no failover depends on it. */

@@ -150,8 +150,10 @@ export class RouteWatch {
     const { open, all } = readsIn(statistics);
     const hasReads = open > 0 || (before.known && all !== readsIn(before.value).all);
     for (const host of hosts) {
-      const prober = this.#probers.get(host) ?? new PathProber(this.#machine, host);
-      this.#probers.set(host, prober);
+      const prober = this.#probers.getOrInsertComputed(
+        host,
+        () => new PathProber(this.#machine, host),
+      );
       const isPrimary = host === this.#primary;
       const isDoubted =
         prober.state.fault !== null ||

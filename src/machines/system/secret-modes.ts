@@ -1,6 +1,8 @@
 /** Keeps the files with a machine's keys and passwords closed to other users. */
+
 import { chmod, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { succeeds } from '../../base/attempt.ts';
 import { clock } from '../../base/clock.ts';
 import { entriesOf } from '../../base/files.ts';
 import { isReadableByAll } from '../../base/users/exposure.ts';
@@ -62,11 +64,7 @@ export class SecretModes {
     const refused = path === this.#layout.serverCert ? 0o077 : 0o007;
     if ((found.mode & refused) === 0 && (found.mode & 0o400) !== 0) return true;
     const wasExposed = await isReadableByAll(path);
-    const isClosed = await chmod(path, 0o600).then(
-      () => true,
-      () => false,
-    );
-    if (!isClosed) return !wasExposed;
+    if (!(await succeeds(chmod(path, 0o600)))) return !wasExposed;
     this.#log(`changed the mode of ${path} from ${(found.mode & 0o777).toString(8)} to 600`);
     if (wasExposed && (await this.#holdsSecret(path)))
       this.#closed.set(path, { at: clock.now(), closedAt: clusterClock.wall().toISOString() });

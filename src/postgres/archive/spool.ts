@@ -3,7 +3,7 @@
  * and a clone, and it is laid out like pg_wal, as asynchronous archivers expect.
  */
 import { constants, readFileSync } from 'node:fs';
-import { copyFile, type FileHandle, open, rename, rm, stat, statfs } from 'node:fs/promises';
+import { copyFile, open, rename, rm, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import {
   makePrivateFolder,
@@ -81,18 +81,15 @@ export async function withOpenFiles(
 ): Promise<void> {
   const limit = /^Max open files\s+(\d+)/m.exec(readFileSync('/proc/self/limits', 'latin1'))?.[1];
   const most = Number(limit ?? 1024) / 4;
-  const handles: FileHandle[] = [];
+  await using files = new AsyncDisposableStack();
+  let opened = 0;
   const paths = new Map<string, string>();
   const hold = async (name: string): Promise<void> => {
-    const handle = handles.length < most ? await open(join(wal, name)) : null;
-    if (handle !== null) handles.push(handle);
+    const handle = opened < most ? files.use(await open(join(wal, name))) : null;
+    if (handle !== null) opened += 1;
     const path = handle === null ? join(wal, name) : `/proc/self/fd/${handle.fd}`;
     if ((await stat(path)).size > 0 && (await matchesName(path, name))) paths.set(name, path);
   };
-  try {
-    for (const name of names) await hold(name).catch(unlessMissing);
-    await work(paths);
-  } finally {
-    for (const handle of handles) await handle.close();
-  }
+  for (const name of names) await hold(name).catch(unlessMissing);
+  await work(paths);
 }

@@ -1,6 +1,8 @@
 /** The client gate: temporary pg_hba rules that let only the daemon and standbys connect to a restarted server. */
+
 import { access, mkdir, readFile, readlink, rm, symlink } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
+import { succeeds } from '../../base/attempt.ts';
 import { messageOf } from '../../base/errors.ts';
 import {
   exists,
@@ -90,10 +92,7 @@ export async function isGateClosed(conf: string): Promise<boolean> {
   const gate = gateFileIn((await readIfThere(conf)) ?? '');
   if (gate === null) return false;
   if (await exists(closedDirectory(gate))) return true;
-  return await access(gate).then(
-    () => false,
-    () => true,
-  );
+  return !(await succeeds(access(gate)));
 }
 
 /**

@@ -5,6 +5,7 @@
  */
 
 import { type ChildProcess, fork } from 'node:child_process';
+import { addAbortListener } from 'node:events';
 import { setImmediate } from 'node:timers/promises';
 import { execa } from 'execa';
 import { type Clock, TimeoutError } from '../../base/clock.ts';
@@ -231,16 +232,11 @@ async function boundedEnd(
 ): Promise<Ending> {
   const { clock, timeoutMs, stallMs, signal, onProgress, measure = activityOf } = request;
   const stopWaiting = new AbortController();
-  const cancelled = new Promise<'cancelled'>((resolve) => {
-    if (signal?.aborted) return resolve('cancelled');
-    const listen = (): void => resolve('cancelled');
-    signal?.addEventListener('abort', listen, { once: true });
-    stopWaiting.signal.addEventListener('abort', () =>
-      signal?.removeEventListener('abort', listen),
-    );
-  });
+  const cancelled = Promise.withResolvers<'cancelled'>();
+  if (signal?.aborted) cancelled.resolve('cancelled');
+  using _listener = signal && addAbortListener(signal, () => cancelled.resolve('cancelled'));
   const ended = exit.then(() => 'ended' as const);
-  const endings: Promise<Ending>[] = [ended, cancelled];
+  const endings: Promise<Ending>[] = [ended, cancelled.promise];
   if (timeoutMs !== undefined)
     endings.push(clock.wait(timeoutMs, stopWaiting.signal).then(() => 'timeout'));
   if (stallMs !== undefined) {

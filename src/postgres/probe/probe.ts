@@ -1,6 +1,7 @@
 /** Collects the state of the local server for one HA cycle, in bounded time. */
 
 import { access, readdir, readFile, stat } from 'node:fs/promises';
+import { asKnown } from '../../base/attempt.ts';
 import { TimeoutError, within } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import { exists, isMissing } from '../../base/files.ts';
@@ -546,10 +547,7 @@ export class ServerProbe {
       const key = JSON.stringify([control, unbroken]);
       if (this.#walSearch?.control !== key) {
         const timeoutMs = timeoutsOf(this.#parts).stallMs;
-        const end = findWalEnd({ places, control, waldump, clock, timeoutMs, unbroken }).then(
-          (value): Known<WalPoint> => ({ known: true, value }),
-          (error: unknown) => unknown<WalPoint>(messageOf(error)),
-        );
+        const end = asKnown(findWalEnd({ places, control, waldump, clock, timeoutMs, unbroken }));
         this.#walSearch = { control: key, end };
       }
       const found = await within(clock, WAL_END_MS, 'pg_waldump', this.#walSearch.end);

@@ -1,4 +1,3 @@
-/** Signs of progress of local processes (rule S11). Reads only /proc, never a disk. */
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { orElse } from '../../base/errors.ts';
 import type { ProgressMark } from '../../base/progress.ts';
@@ -97,14 +96,9 @@ function awaitedDevices(pid: number): ReadonlySet<string | undefined> {
 function awaitedFiles(pid: number): readonly number[] {
   const [, argument] = procFile(`${pid}/syscall`).split(' ');
   if (argument !== undefined) return [Number(argument)];
-  try {
-    // Standard output may go to a log on another disk.
-    return readdirSync(`/proc/${pid}/fdinfo`)
-      .map(Number)
-      .filter((fd) => fd > 2);
-  } catch {
-    return [];
-  }
+  const descriptors = orElse(() => readdirSync(`/proc/${pid}/fdinfo`), []).map(Number);
+  // Standard output may go to a log on another disk.
+  return descriptors.filter((fd) => fd > 2);
 }
 
 function completedWrites(devices: ReadonlySet<string | undefined>): string {

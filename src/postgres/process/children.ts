@@ -1,5 +1,6 @@
 /** Classifies the postmaster's children by their process titles. */
 
+import { orElse } from '../../base/errors.ts';
 import { type ProcessEntry, type ProcessIdentity, processTitle } from '../../base/proc.ts';
 import type { ProgressMark } from '../../base/progress.ts';
 import type { Parts } from '../parts.ts';
@@ -33,11 +34,8 @@ export class Children {
 
   /** Null: there is no postmaster, or /proc cannot be read. */
   static of({ instance }: Parts, postmaster: ProcessIdentity | null): Children | null {
-    try {
-      return postmaster && new Children(instance.processes(postmaster), postmaster);
-    } catch {
-      return null;
-    }
+    if (postmaster === null) return null;
+    return orElse(() => new Children(instance.processes(postmaster), postmaster), null);
   }
 
   ofKind(...kinds: readonly Kind[]): readonly ProcessEntry[] {

@@ -99,12 +99,7 @@ export class Instance {
   }
 
   #among(all: readonly ProcessEntry[], postmaster: ProcessIdentity | null): ProcessEntry[] {
-    const childrenOf = new Map<number, ProcessEntry[]>();
-    for (const entry of all) {
-      const siblings = childrenOf.get(entry.parent);
-      if (siblings === undefined) childrenOf.set(entry.parent, [entry]);
-      else siblings.push(entry);
-    }
+    const childrenOf = Map.groupBy(all, ({ parent }) => parent);
     const tools = this.#toolSessions();
     const members = new Map<number, ProcessEntry>();
     const add = (entry: ProcessEntry): void => {

@@ -2,11 +2,12 @@
  * Finds, starts and adopts the postmaster. It is identified by pid and start time, because in a container the pid in a
  * stale postmaster.pid soon belongs to another process.
  */
+
 import { readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { execa } from 'execa';
 import { showMemoryOf } from '../../base/core-dumps.ts';
-import { messageOf } from '../../base/errors.ts';
+import { messageOf, orElse } from '../../base/errors.ts';
 import { isMissing } from '../../base/files.ts';
 import { identify, isAlive, type ProcessIdentity, readProcess } from '../../base/proc.ts';
 import type { PostmasterProcess } from '../../core/model/model.ts';
@@ -90,13 +91,8 @@ export class Postmaster {
     const known = this.current();
     if (known !== null) return known;
     this.#instance.learnDirectory(this.#places.dataDir);
-    let text = '';
-    try {
-      text = readFileSync(this.#places.postmasterPid, 'utf8');
-    } catch {
-      // Without the file, the postmaster is searched for among the processes.
-    }
-    this.#adopt(text);
+    // Without the file, the postmaster is searched for among the processes.
+    this.#adopt(orElse(() => readFileSync(this.#places.postmasterPid, 'utf8'), ''));
     return this.current();
   }
 

@@ -1,8 +1,3 @@
-/**
- * Detects conflicts with Debian's service (`postgresql@15-main`) or Red Hat's (`postgresql-15`), which may start this
- * daemon's PostgreSQL or another one on the same port.
- * The messages name the service, because the symptoms are otherwise hard to explain.
- */
 import { existsSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { orElse } from '../../base/errors.ts';
@@ -76,12 +71,10 @@ function dataDirOf(args: readonly string[]): string | null {
 
 /** Reads the port from the fourth line of postmaster.pid. */
 function portOf(folder: string): number | null {
-  try {
-    const line = readFileSync(join(folder, 'postmaster.pid'), 'utf8').split('\n')[3];
-    return line === undefined ? null : Number(line);
-  } catch {
-    return null;
-  }
+  const line = orElse(() => readFileSync(join(folder, 'postmaster.pid'), 'utf8'), '').split(
+    '\n',
+  )[3];
+  return line === undefined ? null : Number(line);
 }
 
 /** Returns the warnings about a server that this daemon did not start. */

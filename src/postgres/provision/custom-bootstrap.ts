@@ -2,9 +2,11 @@
  * Bootstraps with a custom method, such as restoring a backup. The method fills the data directory, and PostgreSQL
  * recovers as configured and becomes a primary.
  */
+
 import { access, mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { escapeIdentifier } from 'pg';
+import { succeeds } from '../../base/attempt.ts';
 import { fileMode, readIfThere, removeIfThere, writeAtomically } from '../../base/files.ts';
 import { signalProcess } from '../../base/proc.ts';
 import { isRecoverySetting, parseSettingLine, unquoteSetting } from '../conf/conftext.ts';
@@ -49,11 +51,7 @@ export async function runBootstrapMethod(
       onLine: (line) => progress(`${program.name}: ${line}`),
     },
   );
-  const there = await access(join(places.dataDir, 'PG_VERSION')).then(
-    () => true,
-    () => false,
-  );
-  if (!there)
+  if (!(await succeeds(access(join(places.dataDir, 'PG_VERSION')))))
     throw new PostgresError(
       `${program.name} exited with code 0 but left no cluster in ${places.dataDir}`,
     );

@@ -2,6 +2,7 @@
  * The member's own files in its data directory: configuration, certificates and logs. A major upgrade sets them aside,
  * so that the member's clone does not replace them with the primary's.
  */
+
 import { constants } from 'node:fs';
 import {
   access,
@@ -17,6 +18,7 @@ import {
   symlink,
 } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { succeeds } from '../../base/attempt.ts';
 import { messageOf } from '../../base/errors.ts';
 import { exists, syncFile, syncFolder } from '../../base/files.ts';
 import type { Log } from '../../base/log/log.ts';
@@ -45,13 +47,7 @@ export async function unreadableOwnFile(folder: string, names?: string[]): Promi
     // A log file may have been deleted meanwhile.
     const entry = await lstat(path).catch(() => null);
     if (entry === null || entry.isSymbolicLink()) continue;
-    if (
-      await access(path, constants.R_OK).then(
-        () => false,
-        () => true,
-      )
-    )
-      return path;
+    if (!(await succeeds(access(path, constants.R_OK)))) return path;
     const below = entry.isDirectory() ? await unreadableOwnFile(path, await readdir(path)) : null;
     if (below !== null) return below;
   }
@@ -129,14 +125,7 @@ async function copyTree(from: string, to: string): Promise<void> {
     await syncFolder(to);
   } else if (entry.isFile()) {
     // The kernel may forbid a link to another user's file.
-    if (
-      isLinked(from, entry.size) &&
-      (await link(from, to).then(
-        () => true,
-        () => false,
-      ))
-    )
-      return;
+    if (isLinked(from, entry.size) && (await succeeds(link(from, to)))) return;
     await copyDurably(from, to);
     // PostgreSQL accepts group access to a key only if root owns it.
     if (entry.uid !== process.getuid?.()) await chmod(to, 0o600);

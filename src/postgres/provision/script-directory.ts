@@ -1,6 +1,8 @@
 /** Accommodates restore scripts that expect to create the data directory themselves. */
+
 import { chmod, mkdir, readdir, rename, rmdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { succeeds } from '../../base/attempt.ts';
 import { exists, syncFolder } from '../../base/files.ts';
 
 /**
@@ -11,11 +13,7 @@ export async function withoutDirectory<T>(
   dataDir: string,
   work: () => Promise<T>,
 ): Promise<T | null> {
-  try {
-    await rmdir(dataDir);
-  } catch {
-    return null;
-  }
+  if (!(await succeeds(rmdir(dataDir)))) return null;
   try {
     return await work();
   } finally {

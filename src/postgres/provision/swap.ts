@@ -3,6 +3,7 @@
  * swapped by two renames. If the data directory cannot be renamed, the clone is built inside it and moved up entry
  * by entry. With external directories, or nothing to keep, it is built in place.
  */
+
 import { constants } from 'node:fs';
 import {
   access,
@@ -16,6 +17,7 @@ import {
   stat,
 } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
+import { succeeds } from '../../base/attempt.ts';
 import { messageOf } from '../../base/errors.ts';
 import {
   entriesOf,
@@ -74,10 +76,7 @@ export async function canBeRenamed(dataDir: string, stateDir: string): Promise<b
   if (from.dev !== to.dev || (await isMountPoint(dataDir))) return false;
   if (!(await onOneMount(await realpath(stateDir), parent))) return false;
   if ((await renameRefusal(dataDir, stateDir)) !== null) return false;
-  return await access(parent, constants.W_OK).then(
-    () => true,
-    () => false,
-  );
+  return await succeeds(access(parent, constants.W_OK));
 }
 
 /** pg_basebackup writes pg_control last, so a partial copy lacks it. */

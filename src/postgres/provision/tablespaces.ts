@@ -120,11 +120,7 @@ export async function refuseInUse(paths: readonly string[]): Promise<void> {
 }
 
 async function isEmptyOrMissing(path: string): Promise<boolean> {
-  try {
-    return (await readdir(path)).length === 0;
-  } catch (error) {
-    return isMissing(error);
-  }
+  return await readdir(path).then((names) => names.length === 0, isMissing);
 }
 
 /** Removes only PostgreSQL's files, because these directories may be shared. */

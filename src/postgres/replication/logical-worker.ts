@@ -302,8 +302,7 @@ export class LogicalSlotsWorker {
       this.#problems.delete(key);
       return;
     }
-    const known = this.#problems.get(key) ?? { since: clock.now() };
-    this.#problems.set(key, known);
+    const known = this.#problems.getOrInsert(key, { since: clock.now() });
     if (problem.transient && clock.now() - known.since < LASTING_MS) log('debug', problem.text);
     else if (known.logged !== problem.text) {
       known.logged = problem.text;

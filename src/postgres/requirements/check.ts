@@ -1,6 +1,8 @@
 /** Compares this machine with what a copy of a server needs. */
+
 import { access, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { succeeds } from '../../base/attempt.ts';
 import type { Clock } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import type { Missing } from '../../protocol/inventory.ts';
@@ -139,13 +141,6 @@ function notInstalled(what: string, advice: string, usedBy = ''): Missing {
 
 /** Asynchronous, because a daemon must outlast a disk that hangs. */
 export async function anyAccessible(paths: readonly string[], mode?: number): Promise<boolean> {
-  for (const path of paths)
-    if (
-      await access(path, mode).then(
-        () => true,
-        () => false,
-      )
-    )
-      return true;
+  for (const path of paths) if (await succeeds(access(path, mode))) return true;
   return false;
 }

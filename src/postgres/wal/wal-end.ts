@@ -3,8 +3,10 @@
  * There may be gigabytes since the last checkpoint, so only the last written segment is read: PostgreSQL flushes
  * each segment before it begins the next.
  */
+
 import { access, open } from 'node:fs/promises';
 import { join } from 'node:path';
+import { succeeds } from '../../base/attempt.ts';
 import type { Clock } from '../../base/clock.ts';
 import { exists } from '../../base/files.ts';
 import { formatLsn, parseLsn } from '../../core/model/lsn.ts';
@@ -83,11 +85,7 @@ async function onNewerTimeline(search: WalSearch, base: WalPoint): Promise<WalPo
     const begin = entries.at(-1);
     if (left === undefined || begin === undefined || base.lsn < left.switchLsn) continue;
     const file = join(places.wal, segmentName(timeline, begin.switchLsn, control.walSegmentSize));
-    const there = await access(file).then(
-      () => true,
-      () => false,
-    );
-    if (!there) continue;
+    if (!(await succeeds(access(file)))) continue;
     return await endOn(search, timeline, begin.switchLsn);
   }
   return null;
@@ -138,11 +136,7 @@ async function endOfSegments(search: WalSearch, timeline: number, start: number)
   let begin = start - (start % size);
   for (;;) {
     const file = join(search.places.wal, segmentName(timeline, begin, size));
-    const there = await access(file).then(
-      () => true,
-      () => false,
-    );
-    if (!there) return Math.max(begin, start);
+    if (!(await succeeds(access(file)))) return Math.max(begin, start);
     begin += size;
   }
 }
