@@ -1,7 +1,14 @@
 /** Writes failovers, discarded commits and changed findings into the journal. */
 import { scaled } from '../base/time-scale.ts';
 import type { ClusterStatus } from '../protocol/cluster-status.ts';
-import { awaitsCause, type Change, ChangeTimer, differences, withChange } from './changes.ts';
+import {
+  awaitsCause,
+  CAUSE_MS,
+  type Change,
+  ChangeTimer,
+  differences,
+  withChange,
+} from './changes.ts';
 import type { Context } from './context.ts';
 import {
   awaitsTables,
@@ -94,7 +101,9 @@ export class Announcer {
         status?.members.some(
           (one) => one.name === record.from && one.replication?.upstream === record.to,
         );
-      if (!incident && !isWell && at - since < AFTERMATH_MS) continue;
+      // A finding about a silent member is certain to come, and would need a message of its own.
+      const isConfirming = status?.health?.confirming && this.silent.includes(record.from ?? '');
+      if (!incident && !isWell && at - since < (isConfirming ? CAUSE_MS : AFTERMATH_MS)) continue;
       const origin = { ...shared.origin(), author: record.to ?? '' };
       const { content } = failover(origin.cluster, record, incident?.content);
       const told = { key, content: withCommits(content, this.#commits(status)) };

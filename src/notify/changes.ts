@@ -27,7 +27,7 @@ const WIDER_MS = scaled(5 * 60_000);
 /** If the other members run, their message should come first, because they know whether writes work. */
 const ISOLATION_MS = scaled(24_000);
 /** How long after its first finding an incident waits for the checks. With the time until a round, that is under a minute. */
-const CAUSE_MS = scaled(35_000);
+export const CAUSE_MS = scaled(35_000);
 /** The same for a member that is down. The costly checks cannot examine it, so only the probes of its machine can add a cause. */
 const MEMBER_DOWN_MS = scaled(15_000);
 

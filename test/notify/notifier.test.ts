@@ -400,6 +400,22 @@ describe('one incident', () => {
     });
   });
 
+  it.each([
+    [25, ['failover Failover from db1 to db3.']],
+    [50, ['failover Failover from db1 to db3.', 'open db1: down']],
+  ])('that is confirmed %i s after its failover sends %j', async (seconds, told) => {
+    site.kill('db1');
+    site.primary = 'db3';
+    site.confirming = true;
+    site.failovers = [record()];
+    const down = now('down', { member: 'db1' });
+    await site.pass(seconds);
+    site.findings = [down];
+    site.running.get('db3')?.observe(site.status('db3'));
+    await site.pass(60);
+    expect(site.told).toEqual(told);
+  });
+
   it('has one all-clear when both sides of a cut have reported it', async () => {
     site.cutOff = 'db3';
     site.confirming = true;
