@@ -1,7 +1,7 @@
 /** The daemon's services that the handlers of the REST API use. */
 
 import type { Clock } from '../base/clock.ts';
-import type { PeerTls } from '../base/net/http.ts';
+import type { Credentials, PeerTls } from '../base/net/http.ts';
 import type { Tree } from '../base/objects.ts';
 import type { Drain } from '../core/model/drain.ts';
 import type { Known } from '../core/model/known.ts';
@@ -48,7 +48,7 @@ export interface RequestDesk {
 /** The access rules of the `restapi` section. */
 export interface Access {
   /** Null: no password is configured. */
-  readonly credentials: { readonly username: string; readonly password: string } | null;
+  readonly credentials: Credentials;
   /** `restapi.authentication` is not set, and `credentials` are those of a PostgreSQL role. A login is needed even if they are null. */
   readonly hasDefaultLogin?: boolean;
   /** Something else identifies this caller (default-login.ts). */

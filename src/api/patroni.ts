@@ -3,6 +3,7 @@
  * our own object `tenure`. Pure.
  */
 
+import type { Tree } from '../base/objects.ts';
 import { PATRONI_PROTOCOL_VERSION, TENURE_VERSION } from '../base/version.ts';
 import { diskPendingMs, hungAfterMs } from '../core/memory/unresponsive.ts';
 import type { JobState, MemberState, SqlFacts } from '../core/model/model.ts';
@@ -14,12 +15,10 @@ import { syncRole } from '../protocol/cluster-body.ts';
 import type { Snapshot } from '../status/status.ts';
 import { cachedView } from './facts.ts';
 
-type Fields = Readonly<Record<string, unknown>>;
-
 /** Patroni asks PostgreSQL only in these states; in others it shows no positions. */
 const ASKED_STATES: ReadonlySet<MemberState> = new Set(['running', 'restarting', 'starting']);
 
-export function patroniBody(snapshot: Snapshot): Fields {
+export function patroniBody(snapshot: Snapshot): Tree {
   const { settings, systemIdentifier, scope, name } = snapshot;
   const view = cachedView(snapshot);
   return {
@@ -44,7 +43,7 @@ export function patroniBody(snapshot: Snapshot): Fields {
 }
 
 /** If PostgreSQL does not reply, only the state and role are shown, so that peers find no position. */
-function postgresFields(snapshot: Snapshot): Fields {
+function postgresFields(snapshot: Snapshot): Tree {
   const { postgres, state, role } = snapshot;
   if (!postgres?.sql.known || !ASKED_STATES.has(state)) {
     return { state: state === 'running' ? 'unknown' : state, role };
@@ -70,7 +69,7 @@ function postgresFields(snapshot: Snapshot): Fields {
  * A primary with an unknown position omits `xlog`, because peers would take 0 for a position (rule S4). On a standby, 0
  * means that no WAL has been received yet.
  */
-function positionFields(sql: SqlFacts): Fields {
+function positionFields(sql: SqlFacts): Tree {
   if (!sql.inRecovery) return sql.currentLsn === null ? {} : { xlog: { location: sql.currentLsn } };
   return {
     xlog: {
@@ -82,13 +81,13 @@ function positionFields(sql: SqlFacts): Fields {
   };
 }
 
-function syncFields(snapshot: Snapshot): Fields {
+function syncFields(snapshot: Snapshot): Tree {
   const view = cachedView(snapshot);
   const role = view && syncRole(snapshot, view, snapshot.name);
   return role ? { [role]: true } : {};
 }
 
-function replicationFields(sender: SqlFacts['walSenders'][number], { settings }: Snapshot): Fields {
+function replicationFields(sender: SqlFacts['walSenders'][number], { settings }: Snapshot): Tree {
   return {
     ...(!settings.hidesRoleNames && { usename: sender.userName }),
     application_name: sender.applicationName,
@@ -100,12 +99,12 @@ function replicationFields(sender: SqlFacts['walSenders'][number], { settings }:
 }
 
 /** `/patroni` shows a scheduled restart without the postmaster's start time (C-3.3). */
-function withoutStartTime(fields: Fields): Fields {
+function withoutStartTime(fields: Tree): Tree {
   const { postmaster_start_time: _server, ...shown } = fields;
   return shown;
 }
 
-function tenureFields(snapshot: Snapshot): Fields {
+function tenureFields(snapshot: Snapshot): Tree {
   const { now, leaderDeadline, decision, job } = snapshot;
   const timeLeft = leaderDeadline === null ? null : Math.max(0, Math.floor(leaderDeadline - now));
   const unarchived = snapshot.measures.archive()?.pending ?? 0;
@@ -152,25 +151,25 @@ function tenureFields(snapshot: Snapshot): Fields {
  * (rule S6). It includes the elections in the node state, because the last winner may not have read etcd
  * since, or may have just restarted.
  */
-function claimedField({ cluster, elections }: Snapshot): Fields {
+function claimedField({ cluster, elections }: Snapshot): Tree {
   const claimed = Math.max(cluster?.timelines?.claims.at(-1)?.[0] ?? 0, ...elections);
   return claimed === 0 ? {} : { claimed };
 }
 
 /** Lets a member that missed the reset of etcd wait equally long for the former leader (S1). */
-function newStoreField({ newStore: { since, leader }, now }: Snapshot): Fields {
+function newStoreField({ newStore: { since, leader }, now }: Snapshot): Tree {
   return since === null ? {} : { new_store: { ms: Math.floor(now - since), leader } };
 }
 
 /** After etcd is restored, other members learn from this field which standbys were synchronous (S5). */
-function syncField({ cluster, settings }: Snapshot): Fields {
+function syncField({ cluster, settings }: Snapshot): Tree {
   const sync = cluster?.sync ?? null;
   if (settings.synchronousMode === 'off' || sync === null || sync.leader === null) return {};
   return { sync: seenOf(sync) };
 }
 
 /** Peers count this member's vote only once it can no longer acknowledge commits to the former leader (S5). */
-function receivingFields({ postgres }: Snapshot): Fields {
+function receivingFields({ postgres }: Snapshot): Tree {
   if (!postgres?.sql.known || !postgres.sql.value.inRecovery) return {};
   const { follows, walReceiver } = postgres.sql.value;
   const replay = replayObstacle(postgres.sql.value);
@@ -183,13 +182,13 @@ function isDiskStalled({ postgres, settings, now }: Snapshot): boolean {
 }
 
 /** A leader whose own logins fail gives way only to a member that reports this. */
-function loginField({ postgres, now }: Snapshot): Fields {
+function loginField({ postgres, now }: Snapshot): Tree {
   const workedAt = postgres?.loginWorkedAt;
   return workedAt === undefined ? {} : { login_worked_ms: Math.max(0, Math.ceil(now - workedAt)) };
 }
 
 /** A slow leader gives way only to a member that reports better values. */
-function paceFields({ postgres }: Snapshot): Fields {
+function paceFields({ postgres }: Snapshot): Tree {
   const { flushMs, cpuWaitRatio } = postgres?.pace ?? {};
   const rounded = (ms: number): number => Math.round(ms * 100) / 100;
   return {
@@ -198,7 +197,7 @@ function paceFields({ postgres }: Snapshot): Fields {
   };
 }
 
-function jobFields(job: JobState, now: number): Fields {
+function jobFields(job: JobState, now: number): Tree {
   const { kind, phase, detail, startedAt, outcome } = job;
   return {
     kind,

@@ -35,7 +35,13 @@ import { TOKEN_ROUTES } from './tokens.ts';
 import { patchConfig, putConfig } from './write/config.ts';
 import { agree } from './write/failsafe.ts';
 import { MEMBER_ROUTES } from './write/forward.ts';
-import { deleteRestart, reinitialize, reload, restart } from './write/restart.ts';
+import {
+  deleteRestart,
+  RESTART_RESPONSES,
+  reinitialize,
+  reload,
+  restart,
+} from './write/restart.ts';
 import { deleteSwitchover, postFailover, postSwitchover } from './write/switchover.ts';
 import { postTrigger } from './write/trigger.ts';
 
@@ -216,15 +222,7 @@ export const ROUTES: readonly Route[] = [
     summary: 'Restart PostgreSQL on this node, now or later',
     optionalBody: true,
     handle: restart,
-    responses: {
-      200: 'PostgreSQL was restarted.',
-      202: 'The restart is scheduled.',
-      400: 'A field is unknown or invalid.',
-      409: 'Another restart is already scheduled.',
-      422: 'The time is invalid or in the past.',
-      500: 'A restart cannot be scheduled while the cluster is paused.',
-      503: 'The restart was refused or failed.',
-    },
+    responses: { ...RESTART_RESPONSES, 503: 'The restart was refused or failed.' },
   },
   {
     kind: 'write',

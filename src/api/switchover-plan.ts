@@ -10,7 +10,7 @@ import {
 } from '../core/operations/switchover.ts';
 import { memberNamed } from '../core/situation.ts';
 import { collationWarning, lackWarning, unloggedWarning } from '../protocol/inventory.ts';
-import type { SwitchoverPlan } from '../protocol/switchover-plan.ts';
+import { type SwitchoverPlan, switchoverPlan } from '../protocol/switchover-plan.ts';
 import { type ClusterSample, ClusterSampler } from './cluster-sampler.ts';
 import { PROBLEMS } from './errors.ts';
 import { problem } from './openapi/schemas.ts';
@@ -30,26 +30,6 @@ const PlanQuery = z.strictObject({
     .describe('The member to promote. Default: any eligible one.'),
 });
 type PlanQuery = z.output<typeof PlanQuery>;
-
-const switchoverPlan = (): z.ZodType<SwitchoverPlan> =>
-  z.object({
-    possible: z.boolean(),
-    leader: z.string().nullable(),
-    candidate: z.string().nullable().describe('The member that would be promoted.'),
-    reason: z.string().describe('What would happen, or why the switchover would be refused.'),
-    warnings: z
-      .array(z.string())
-      .optional()
-      .describe('Software that a candidate lacks, and the unlogged tables.'),
-    members: z.array(
-      z.object({
-        name: z.string(),
-        eligible: z.boolean(),
-        reason: z.string().nullable(),
-        lagBytes: z.number().nullable(),
-      }),
-    ),
-  });
 
 export const switchoverPlanRoute: ReadRoute = {
   kind: 'read',

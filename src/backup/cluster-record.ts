@@ -2,11 +2,13 @@
  * What `init --restore-from` must know before it copies anything. It is an annotation of the newest backup, so it is
  * encrypted and expired with the backups, and can follow a change of the settings without a new backup.
  */
+
 import { deflateSync, inflateSync } from 'node:zlib';
 import * as z from 'zod';
+import type { Tree } from '../base/objects.ts';
 import { sharedBackup } from '../config/cluster-backup.ts';
 import type { Config } from '../config/config.ts';
-import { overlay, type Tree } from '../config/merge.ts';
+import { overlay } from '../config/merge.ts';
 import { type Query, readRequirements, requirementsSchema } from '../postgres/requirements/read.ts';
 import { DEFAULT_LOGIN_MS } from '../postgres/sql/session.ts';
 import { ANNOTATIONS, type Backup } from './catalog.ts';

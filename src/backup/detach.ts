@@ -1,14 +1,14 @@
 /** Rewrites the configuration files of a restored copy, so that it has the source's settings but does not act as the source. */
+
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { stringify } from 'yaml';
 import { readIfThere, writeAtomically } from '../base/files.ts';
-import { isObject } from '../base/objects.ts';
+import { isObject, type Tree } from '../base/objects.ts';
 import type { Config } from '../config/config.ts';
 import { CACHE_FILE } from '../config/dynamic.ts';
 import { effectiveSettings, initialDynamicConfiguration } from '../config/effective.ts';
 import { describeFound, isSecretPath, pathText } from '../config/errors.ts';
-import type { Tree } from '../config/merge.ts';
 import { parseJson } from '../core/model/input-limits.ts';
 import { isControlled } from '../postgres/conf/commandline.ts';
 import { isGenerated, withoutTemporary } from '../postgres/conf/conffile.ts';
@@ -16,6 +16,7 @@ import {
   isRecoverySetting,
   parseSettingLine,
   readSetting,
+  settingsIn,
   unquoteSetting,
 } from '../postgres/conf/conftext.ts';
 import type { Connect } from './isolated-server.ts';
@@ -188,11 +189,6 @@ function chooseDynamic(config: Config, source: Tree | null, report: RestoreRepor
 function parseTree(text: string): Tree | null {
   const value = parseJson(text);
   return isObject(value) ? value : null;
-}
-
-function settingsIn(text: string): Parameters {
-  const settings = text.split('\n').flatMap((line) => parseSettingLine(line) ?? []);
-  return Object.fromEntries(settings.map(({ name, value }) => [name, unquoteSetting(value)]));
 }
 
 /** Only names are printed, because commands and connection strings can hold passwords. */

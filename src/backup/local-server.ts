@@ -1,16 +1,12 @@
 /** Logins to this member's PostgreSQL, made the way the daemon makes its own. */
+
 import { join } from 'node:path';
+import type { Address } from '../base/net/accepts.ts';
 import { backupFolder } from '../config/backup.ts';
 import { postgresOptions } from '../config/component-options.ts';
 import type { Config } from '../config/config.ts';
 import { type Places, parseListen, placesOf } from '../postgres/options.ts';
-import {
-  ANY_SESSION,
-  clientConfig,
-  dataVersion,
-  type LocalTarget,
-  localTarget,
-} from '../postgres/sql/connect.ts';
+import { ANY_SESSION, clientConfig, dataVersion, localTarget } from '../postgres/sql/connect.ts';
 import { parseConninfo, toolLogin } from '../postgres/sql/conninfo.ts';
 import { DEFAULT_LOGIN_MS, Session } from '../postgres/sql/session.ts';
 import type { Task } from './task.ts';
@@ -22,7 +18,7 @@ export function localPlaces({ clock }: Task, config: Config): Places {
   return placesOf({ ...postgresOptions(config), clock, log: () => undefined });
 }
 
-function addressOf(task: Task, config: Config): Promise<LocalTarget> {
+function addressOf(task: Task, config: Config): Promise<Address> {
   const { listen, useUnixSocket } = postgresOptions(config);
   return localTarget(localPlaces(task, config), parseListen(listen), useUnixSocket, undefined);
 }

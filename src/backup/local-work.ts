@@ -3,9 +3,9 @@
 import { rm } from 'node:fs/promises';
 import { messageOf } from '../base/errors.ts';
 import type { Log } from '../base/log/log.ts';
+import type { Tree } from '../base/objects.ts';
 import { backupFolder } from '../config/backup.ts';
 import type { Config } from '../config/config.ts';
-import type { Tree } from '../config/merge.ts';
 import type { ClusterView } from '../core/model/cluster.ts';
 import type { MemberApi } from '../peers/member-api.ts';
 import { PeerCopy } from '../scan/peer-copy.ts';

@@ -1,12 +1,13 @@
 /** Restores a cluster's backup into the empty data directory of a new cluster's first member. */
+
 import { chmod, mkdir, readdir, rename, rmdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { messageOf } from '../base/errors.ts';
 import { exists, isMissing, syncFolder } from '../base/files.ts';
+import type { Tree } from '../base/objects.ts';
 import { removeTree } from '../base/remove-tree.ts';
 import { postgresOptions } from '../config/component-options.ts';
 import type { Config } from '../config/config.ts';
-import type { Tree } from '../config/merge.ts';
 import { formatLsn } from '../core/model/lsn.ts';
 import { restoreCopies } from '../postgres/conf/files.ts';
 import { createRoles, samplePasswordRefusal, setSuperuser } from '../postgres/sql/roles.ts';

@@ -1,8 +1,8 @@
 /** Decides which of the source's settings a restored cluster takes over. Pure. */
 import { isDeepStrictEqual } from 'node:util';
-import { isObject, valueAt } from '../base/objects.ts';
+import { isObject, type Tree, valueAt } from '../base/objects.ts';
 import { sharedBackup, withSharedBackup } from '../config/cluster-backup.ts';
-import { overlay, type Tree } from '../config/merge.ts';
+import { overlay } from '../config/merge.ts';
 import { SLOT_KEYS } from '../core/model/settings.ts';
 import { isRecoverySetting } from '../postgres/conf/conftext.ts';
 

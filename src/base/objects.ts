@@ -6,6 +6,18 @@ export function isObject(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
+/** The map at `path`. Empty if there is none. */
+export function treeAt(root: unknown, ...path: string[]): Tree {
+  const value = valueAt(root, path);
+  return isObject(value) ? value : {};
+}
+
+/** The string at `path`. Empty if there is none. */
+export function stringAt(root: unknown, ...path: string[]): string {
+  const value = valueAt(root, path);
+  return typeof value === 'string' ? value : '';
+}
+
 /** The value at `path`, or undefined if the path does not exist. */
 export function valueAt(root: unknown, path: readonly PropertyKey[]): unknown {
   let value = root;

@@ -1,9 +1,8 @@
 /** What `tenure.client_networks` and `tenure.dns_names` mean for a cluster. The daemon and tenure-machine both follow it. */
 import { ALL_NETWORKS, networkOf, subtract } from '../base/net/networks.ts';
-import { isObject } from '../base/objects.ts';
+import { isObject, type Tree } from '../base/objects.ts';
 import type { ClusterView } from '../core/model/model.ts';
 import { upstreamOf } from '../core/situation.ts';
-import type { Tree } from './merge.ts';
 import { type AccessKey, accessSettings } from './schema/access.ts';
 import { parseBoolean } from './schema/values.ts';
 

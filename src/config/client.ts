@@ -4,7 +4,7 @@
  */
 
 import * as z from 'zod';
-import { isObject, valueAt } from '../base/objects.ts';
+import { isObject, type Tree, valueAt } from '../base/objects.ts';
 import { textOf } from '../core/model/text.ts';
 import { postgresqlInForce } from './bin-dir.ts';
 import { peerCredentials } from './component-options.ts';
@@ -14,7 +14,6 @@ import type { Environment } from './input/file-variables.ts';
 import { readSource, type Source } from './input/read.ts';
 import { parseTolerantly } from './input/tolerance.ts';
 import { storeFaults } from './local-validation.ts';
-import type { Tree } from './merge.ts';
 import { addressText, isWildcard, parseAddress } from './schema/address.ts';
 import { ctlSchema, etcd3Schema, restapiSchema } from './schema/network.ts';
 import { authenticationSchema } from './schema/postgresql.ts';

@@ -2,13 +2,13 @@
 import { join, normalize } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { readIfThere } from '../base/files.ts';
-import { isObject, valueAt } from '../base/objects.ts';
+import { isObject, type Tree, valueAt } from '../base/objects.ts';
 import { parseJson } from '../core/model/input-limits.ts';
 import { isDrill } from '../core/model/settings.ts';
 import { withBucket } from './backup.ts';
 import type { Config } from './config.ts';
 import { CACHE_FILE } from './dynamic.ts';
-import { overlay, type Tree, withoutNulls } from './merge.ts';
+import { overlay, withoutNulls } from './merge.ts';
 import { type BackupSection, backupSchema, DEFAULT_PORT } from './schema/backup.ts';
 
 const PATH = ['tenure', 'backup'];

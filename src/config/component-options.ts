@@ -1,7 +1,8 @@
 /** Derives the options for etcd, PostgreSQL, the REST API and the watchdog from the configuration. */
 
+import type { Credentials } from '../base/net/http.ts';
 import type { TlsNames } from '../base/net/tls.ts';
-import { isObject } from '../base/objects.ts';
+import { isObject, type Tree } from '../base/objects.ts';
 import { PATRONI_PROTOCOL_VERSION } from '../base/version.ts';
 import { bracketed } from '../core/model/address.ts';
 import type { WatchdogPolicy } from '../core/model/watchdog.ts';
@@ -9,7 +10,6 @@ import type { BootstrapMethod } from '../postgres/options.ts';
 import type { Config } from './config.ts';
 import { methodOf } from './custom-methods.ts';
 import { defaultRestLogin, type Roles, withDerivedKey } from './defaults.ts';
-import type { Tree } from './merge.ts';
 import { type Address, addressText, type ListenAddress, parseAddress } from './schema/address.ts';
 import { parseBoolean, settingText, toolOptionList } from './schema/values.ts';
 
@@ -104,11 +104,6 @@ function bootstrapMethod({ bootstrap }: Config): BootstrapMethod | undefined {
   };
 }
 
-interface Credentials {
-  readonly username: string;
-  readonly password: string;
-}
-
 /** Where the REST API listens: one host, '' for every interface. */
 export function restOptions({ restapi }: Config): { readonly listen: Address } {
   const [host = '*'] = restapi.listen.hosts;
@@ -143,7 +138,7 @@ interface Logins {
 
 /** The access rules of the REST API. */
 export function restAccess(config: Logins & Pick<Config, 'restapi'>): {
-  readonly credentials: Credentials | null;
+  readonly credentials: Credentials;
   readonly hasDefaultLogin: boolean;
   readonly secondPassword?: string;
   readonly allowlist: readonly string[] | null;
@@ -177,12 +172,12 @@ export function readProtection({
 }
 
 /** The login for requests to other members (C-3.8). */
-export function peerCredentials(config: Logins): Credentials | null {
+export function peerCredentials(config: Logins): Credentials {
   const { ctl, restapi } = config;
   return ctl.authentication ?? restapi.authentication ?? withDerivedKey(roleLogin(config));
 }
 
-function roleLogin({ restapi, postgresql }: Logins): Credentials | null {
+function roleLogin({ restapi, postgresql }: Logins): Credentials {
   return restapi.protect_writes && postgresql ? defaultRestLogin(postgresql.authentication) : null;
 }
 
@@ -226,9 +221,7 @@ type User = { readonly username: string } & Partial<
   Readonly<Record<(typeof CREDENTIAL_KEYS)[number], string>>
 >;
 
-function credentials(
-  user: Readonly<Record<string, unknown>> & { readonly username: string },
-): User {
+function credentials(user: Tree & { readonly username: string }): User {
   const rest = CREDENTIAL_KEYS.filter((key) => user[key] !== undefined);
   return {
     username: user.username,
@@ -236,7 +229,7 @@ function credentials(
   };
 }
 
-function named(names: Readonly<Record<string, unknown>>): Readonly<Record<string, string>> {
+function named(names: Tree): Readonly<Record<string, string>> {
   return Object.fromEntries(
     Object.entries(names).flatMap(([tool, name]) =>
       name === undefined ? [] : [[tool, String(name)]],
@@ -251,10 +244,7 @@ function given<K extends string, V>(key: K, value: V | undefined): { readonly [P
 
 /** The configured values that the log must mask. */
 export function secretsOf(config: Config): readonly string[] {
-  const users = Object.values(config.postgresql.authentication) as (
-    | Readonly<Record<string, unknown>>
-    | undefined
-  )[];
+  const users = Object.values(config.postgresql.authentication) as (Tree | undefined)[];
   const { etcd3, restapi, ctl } = config;
   const found = [
     etcd3.password,

@@ -1,6 +1,6 @@
 /** The configuration after the file and the variables have been validated. */
 
-import type { Tree } from './merge.ts';
+import type { Tree } from '../base/objects.ts';
 import type { Address } from './schema/address.ts';
 import type { BackupSection } from './schema/backup.ts';
 import type { LocalConfig } from './schema/schema.ts';

@@ -1,8 +1,7 @@
 /** Custom bootstrap and replica creation methods, each configured in a section of its name. */
 
-import { isObject } from '../base/objects.ts';
+import { isObject, type Tree } from '../base/objects.ts';
 import type { CustomMethod } from '../postgres/options.ts';
-import type { Tree } from './merge.ts';
 import { parseBoolean } from './schema/values.ts';
 
 /** The keys of a section that the daemon interprets. The others are passed to the program. */

@@ -1,7 +1,7 @@
 /** Validates a change to `/config` before it is written, so that the caller gets the errors. */
 
 import * as z from 'zod';
-import { isObject } from '../base/objects.ts';
+import { isObject, type Tree } from '../base/objects.ts';
 import { MAX_BYTES, TOO_LARGE } from '../core/model/input-limits.ts';
 import { asksForStandbyCluster } from '../core/model/settings.ts';
 import { textOf } from '../core/model/text.ts';
@@ -9,22 +9,22 @@ import { narrowingWarnings } from './access.ts';
 import { readDynamic } from './dynamic.ts';
 import { describeFound, mayHoldSecret, pathText } from './errors.ts';
 import { withoutBlankEntries } from './input/tolerance.ts';
-import { type Tree, withoutNulls } from './merge.ts';
+import { withoutNulls } from './merge.ts';
 import { dynamicPostgresqlSchema, dynamicSchema } from './schema/dynamic.ts';
 import { inspect, jsonSchema } from './schema/inspect.ts';
 import { NEEDS_SOURCE } from './schema/standby-cluster.ts';
 import { parseDuration } from './schema/values.ts';
 import { secretFaults } from './secret-faults.ts';
 import { permanentSlots } from './slots.ts';
-import { effectiveTiming, OUR_FLOORS, PATRONI_FLOORS, wantedTiming } from './timing.ts';
+import {
+  effectiveTiming,
+  OUR_FLOORS,
+  PATRONI_FLOORS,
+  TIMING_KEYS,
+  wantedTiming,
+} from './timing.ts';
 import { plainly } from './unit-conversion.ts';
 import { parametersOf, parameterWarnings } from './unusable-parameters.ts';
-
-const TIMES = [
-  ['ttl', 'ttlMs'],
-  ['loop_wait', 'loopWaitMs'],
-  ['retry_timeout', 'retryTimeoutMs'],
-] as const;
 
 /**
  * One line for each changed value that is invalid. Existing faults, and unknown keys outside `tenure`, are accepted.
@@ -164,7 +164,7 @@ function same(one: unknown, other: unknown): boolean {
 /** Members raise a value that is below their minimum, and could then disagree about the length of the lease. */
 function floorFaults(before: Tree, after: Tree, patroni: readonly string[]): string[] {
   const floors = patroni.length > 0 ? PATRONI_FLOORS : OUR_FLOORS;
-  return TIMES.flatMap(([key, name]) => {
+  return TIMING_KEYS.flatMap(([name, key]) => {
     const value = parseDuration(after[key]);
     if (value === undefined || value >= floors[name] || same(after[key], before[key])) return [];
     const who = patroni.length > 0 ? ` while ${patroni.join(', ')} runs Patroni` : '';

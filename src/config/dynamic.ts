@@ -1,12 +1,12 @@
 /** Reads `/config` key by key, so that an invalid value affects only its key and never fails the HA cycle (S4). */
 
 import * as z from 'zod';
-import { isObject } from '../base/objects.ts';
+import { isObject, type Tree } from '../base/objects.ts';
 import { replicaMethodNames } from './custom-methods.ts';
 import { describeFound, isSecretPath } from './errors.ts';
 import { renamedPostgresql } from './input/former-names.ts';
 import { withoutBlankEntries } from './input/tolerance.ts';
-import { type Tree, withoutNulls } from './merge.ts';
+import { withoutNulls } from './merge.ts';
 import { dynamicPostgresqlSchema, dynamicSchema, LOCAL_ONLY_POSTGRESQL } from './schema/dynamic.ts';
 import { inspect, jsonSchema } from './schema/inspect.ts';
 
@@ -25,11 +25,7 @@ const dynamicJsonSchema = jsonSchema(dynamicSchema);
 const postgresqlNode = jsonSchema(dynamicPostgresqlSchema);
 
 /** Warns of the keys under `postgresql` that have no effect in `/config`. */
-function postgresqlWarnings(
-  tree: Tree,
-  known: Readonly<Record<string, unknown>>,
-  methods: readonly string[],
-): string[] {
+function postgresqlWarnings(tree: Tree, known: Tree, methods: readonly string[]): string[] {
   return Object.keys(tree).flatMap((key) => {
     if (key in known || methods.includes(key)) return [];
     if (LOCAL_ONLY_POSTGRESQL.has(key))

@@ -3,7 +3,7 @@
  * cluster-wide timings and modes come only from `/config` (C-6.1).
  */
 
-import { isObject } from '../base/objects.ts';
+import { isObject, type Tree } from '../base/objects.ts';
 import { asksForStandbyCluster, isDrill, type Settings } from '../core/model/settings.ts';
 import type { CallbackCommands } from '../postgres/exec/callbacks.ts';
 import type { ScriptCommands } from '../postgres/exec/scripts.ts';
@@ -12,7 +12,6 @@ import { sharedBackup, withClusterBackup } from './cluster-backup.ts';
 import type { Config } from './config.ts';
 import { DEFAULT_MAXIMUM_LAG_ON_READS_MS, synchronousModeWithDefault } from './defaults.ts';
 import { type Dynamic, readDynamic } from './dynamic.ts';
-import type { Tree } from './merge.ts';
 import { remoteServers } from './schema/standby-cluster.ts';
 import { takeoverPolicy } from './schema/takeover.ts';
 import { inDrill, serverSettings } from './server-settings.ts';
@@ -232,7 +231,7 @@ function notMasked({ emptyPostgresqlKeys = [] }: Config, { postgresql }: Dynamic
 }
 
 /** The `/config` of a new cluster: Patroni's four defaults, overridden by `bootstrap.dcs`. */
-export function initialDynamicConfiguration(config: Config): Readonly<Record<string, unknown>> {
+export function initialDynamicConfiguration(config: Config): Tree {
   return {
     ttl: DEFAULT_TIMING.ttlMs / 1000,
     loop_wait: DEFAULT_TIMING.loopWaitMs / 1000,

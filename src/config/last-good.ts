@@ -8,14 +8,14 @@ import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { orElse } from '../base/errors.ts';
 import { makePrivateFolder, replaceWithoutSync } from '../base/files.ts';
-import { isObject, valueAt } from '../base/objects.ts';
+import { isObject, type Tree, valueAt } from '../base/objects.ts';
 import type { Config } from './config.ts';
 import { ConfigError } from './errors.ts';
 import type { Environment } from './input/file-variables.ts';
 import { readHead } from './input/limited-file.ts';
 import { readSource } from './input/read.ts';
 import { type Loaded, loadTree } from './load.ts';
-import { overlay, type Tree } from './merge.ts';
+import { overlay } from './merge.ts';
 
 const FILE = 'last-good.json';
 

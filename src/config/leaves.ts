@@ -1,6 +1,5 @@
 /** Reads and changes the single values of a configuration tree. Pure. */
-import { isObject } from '../base/objects.ts';
-import type { Tree } from './merge.ts';
+import { isObject, type Tree } from '../base/objects.ts';
 
 /** Lists each value with its path. A path is a JSON array, because a key may contain dots. An empty map is a value. */
 export function valuesByPath(tree: Tree, at: readonly string[] = []): [string, unknown][] {

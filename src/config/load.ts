@@ -2,7 +2,7 @@
 
 import { homedir } from 'node:os';
 import { isAbsolute, join, relative, resolve } from 'node:path';
-import { isObject, valueAt } from '../base/objects.ts';
+import { isObject, type Tree, valueAt } from '../base/objects.ts';
 import { INITDB_OWN } from '../postgres/exec/tool-options.ts';
 import { readBackupSection } from './cluster-backup.ts';
 import type { Config } from './config.ts';
@@ -12,7 +12,6 @@ import type { Environment } from './input/file-variables.ts';
 import { readSource, type Source } from './input/read.ts';
 import { parseTolerantly } from './input/tolerance.ts';
 import { refusals, remarks } from './local-validation.ts';
-import type { Tree } from './merge.ts';
 import { type Address, isWildcard, type ListenAddress } from './schema/address.ts';
 import { inspect, jsonSchema, type SchemaNode } from './schema/inspect.ts';
 import { type LocalConfig, localSchema } from './schema/schema.ts';

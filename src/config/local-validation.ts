@@ -1,6 +1,6 @@
 /** Checks of the local file that the schema cannot express, such as dependencies between keys. */
 
-import { valueAt } from '../base/objects.ts';
+import { type Tree, valueAt } from '../base/objects.ts';
 import { syncNameProblem } from '../core/model/names.ts';
 import { asksForStandbyCluster } from '../core/model/settings.ts';
 import { textOf } from '../core/model/text.ts';
@@ -8,7 +8,6 @@ import type { Config } from './config.ts';
 import { methodFaults, methodSections } from './custom-methods.ts';
 import { faultLine } from './errors.ts';
 import { loggerWarnings } from './loggers.ts';
-import type { Tree } from './merge.ts';
 import { isOff } from './schema/inspect.ts';
 import { NEEDS_SOURCE } from './schema/standby-cluster.ts';
 import { parseBoolean } from './schema/values.ts';
@@ -102,7 +101,7 @@ function tlsRemarks(config: Config): string[] {
   const { restapi, ctl, etcd3 } = config;
   const without = (section: string, set: object, keys: readonly string[], why: string): string[] =>
     keys
-      .filter((key) => (set as Readonly<Record<string, unknown>>)[key] !== undefined)
+      .filter((key) => (set as Tree)[key] !== undefined)
       .map((key) => `${section}.${key} has no effect: ${why}`);
   const own = ['keyfile', 'keyfile_password'];
   const warnings: string[] = [];

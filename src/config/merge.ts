@@ -1,9 +1,7 @@
 /** Merges configuration maps. */
 
-import { isObject } from '../base/objects.ts';
+import { isObject, type Tree } from '../base/objects.ts';
 import { SLOT_KEYS } from '../core/model/settings.ts';
-
-export type Tree = Readonly<Record<string, unknown>>;
 
 /** `over` wins; maps are merged key by key, everything else is replaced. */
 export function overlay(base: Tree, over: Tree): Record<string, unknown> {

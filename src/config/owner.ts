@@ -1,13 +1,12 @@
 /** A configuration names programs and files, so root acts on it as the user who can change it. */
 import { join, resolve } from 'node:path';
 import { orElse } from '../base/errors.ts';
-import { isObject, valueAt } from '../base/objects.ts';
+import { isObject, type Tree, valueAt } from '../base/objects.ts';
 import { type Account, accountOf, findAccount } from '../base/users/account.ts';
 import { keepFiles, keepListing, keepPipes } from '../base/users/kept-files.ts';
 import { controllerOf, controlOf, isOperator } from '../base/users/path-control.ts';
 import type { Environment } from './input/file-variables.ts';
 import { filesAt, readSource } from './input/read.ts';
-import type { Tree } from './merge.ts';
 
 const FILE_VARIABLE = /^(TENURE|PATRONI)_.*(FILE|CERT|KEY)$/;
 const CERTIFICATE_KEY = /^(cacert|cert|key|cafile|certfile|keyfile|ssl(rootcert|cert|key|crl))$/;

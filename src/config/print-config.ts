@@ -1,13 +1,13 @@
 /** Prints the configuration as YAML, with the source of each value in a comment. */
 import { Redactor } from '../base/log/redact.ts';
-import { isObject, valueAt } from '../base/objects.ts';
+import { isObject, type Tree, valueAt } from '../base/objects.ts';
 import { secretsOf } from './component-options.ts';
 import { initialDynamicConfiguration } from './effective.ts';
 import { isSecretPath, mayHoldSecret } from './errors.ts';
 import type { Environment } from './input/file-variables.ts';
 import { readSource } from './input/read.ts';
 import { loadConfig } from './load.ts';
-import { overlay, type Tree } from './merge.ts';
+import { overlay } from './merge.ts';
 import { addressText } from './schema/address.ts';
 import { jsonSchema, type SchemaNode } from './schema/inspect.ts';
 import { localSchema } from './schema/schema.ts';

@@ -1,7 +1,6 @@
 /** Finds secrets that a change would put into `/config`, which viewers and witnesses can read. */
-import { isObject, valueAt } from '../base/objects.ts';
+import { isObject, type Tree, valueAt } from '../base/objects.ts';
 import { mayBeSecretName } from '../base/secret-names.ts';
-import type { Tree } from './merge.ts';
 import { FILE_OPTION } from './schema/backup.ts';
 
 /** Returns one line for each secret, without its value. Keys that are misplaced or misspelled count too. */

@@ -1,11 +1,11 @@
 /** The keys that both a member's file and `/config` can set, each with its value. The file takes precedence. */
 
 import { isDeepStrictEqual } from 'node:util';
-import { isObject } from '../base/objects.ts';
+import { isObject, type Tree } from '../base/objects.ts';
 import type { Config } from './config.ts';
 import { replicaMethodNames } from './custom-methods.ts';
 import { renamedPostgresql } from './input/former-names.ts';
-import { type Tree, withoutNulls } from './merge.ts';
+import { withoutNulls } from './merge.ts';
 import { sharedPostgresql } from './schema/shared-postgresql.ts';
 import { settingText } from './schema/values.ts';
 

@@ -1,14 +1,13 @@
 /** Parses the permanent and ignored replication slots of `/config`. */
 
 import * as z from 'zod';
-import { isObject } from '../base/objects.ts';
+import { isObject, type Tree } from '../base/objects.ts';
 import type { LogicalSlot, Settings, SlotMatcher } from '../core/model/settings.ts';
 import { SLOT_KEYS } from '../core/model/settings.ts';
 import { textOf } from '../core/model/text.ts';
 import { keptSlots } from '../core/slots/consumer-slots.ts';
 import { keepsCopies } from '../core/slots/ownership.ts';
 import type { ServerSettings } from '../postgres/postgres.ts';
-import type { Tree } from './merge.ts';
 
 const NAME = /^[a-z0-9_]{1,63}$/;
 
@@ -116,9 +115,7 @@ export function withLogicalSlots(
   };
 }
 
-export function ignoredSlots(
-  matchers: readonly Readonly<Record<string, unknown>>[],
-): readonly SlotMatcher[] {
+export function ignoredSlots(matchers: readonly Tree[]): readonly SlotMatcher[] {
   return matchers.map(({ name, type, database, plugin }) => ({
     name: name == null ? null : textOf(name),
     type: type == null ? null : textOf(type),

@@ -1,8 +1,8 @@
 /** This member's tags, as it applies and publishes them (C-5.12). */
 
+import type { Tree } from '../base/objects.ts';
 import type { Tags } from '../core/model/settings.ts';
 import { parseTags } from '../core/model/tags.ts';
-import type { Tree } from './merge.ts';
 import type { LocalConfig } from './schema/schema.ts';
 
 type LocalTags = LocalConfig['tags'];
@@ -36,7 +36,7 @@ function asTyped(published: Tree, typed: Tree): Tree {
   );
 }
 
-function publishedTags(tags: LocalTags): Readonly<Record<string, unknown>> {
+function publishedTags(tags: LocalTags): Tree {
   return Object.fromEntries(
     Object.entries(tags).filter(([name, value]) => {
       if (value === undefined) return false;

@@ -13,7 +13,7 @@ export const OUR_FLOORS: Timing = { ttlMs: 3000, loopWaitMs: 1000, retryTimeoutM
 /** Patroni's minimums, which apply to every member of a mixed cluster. */
 export const PATRONI_FLOORS: Timing = { ttlMs: 20_000, loopWaitMs: 1000, retryTimeoutMs: 3000 };
 
-const KEYS = [
+export const TIMING_KEYS = [
   ['ttlMs', 'ttl'],
   ['loopWaitMs', 'loop_wait'],
   ['retryTimeoutMs', 'retry_timeout'],
@@ -21,7 +21,7 @@ const KEYS = [
 
 /** The values of `/config`, or their defaults. */
 export function wantedTiming(
-  values: { readonly [K in (typeof KEYS)[number][1]]?: number | undefined },
+  values: { readonly [K in (typeof TIMING_KEYS)[number][1]]?: number | undefined },
 ): Timing {
   return {
     ttlMs: values.ttl ?? DEFAULT_TIMING.ttlMs,
@@ -41,7 +41,7 @@ export function effectiveTiming(
   const warnings: string[] = [];
   const floors = allMembersRunTenure ? OUR_FLOORS : PATRONI_FLOORS;
   const timing = { ...wanted };
-  for (const [key, name] of KEYS) {
+  for (const [key, name] of TIMING_KEYS) {
     // Leases are granted in whole seconds.
     const seconds = Math.max(1, Math.round(wanted[key] / 1000)) * 1000;
     timing[key] = Math.max(seconds, floors[key]);

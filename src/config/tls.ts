@@ -1,4 +1,5 @@
 /** Reads the certificates for the REST API, peers and etcd, at startup and at each reload. */
+
 import {
   CertificateError,
   checkContext,
@@ -7,7 +8,8 @@ import {
   readOwnCertificate,
   validity,
 } from '../base/net/certificates.ts';
-import { type TlsNames, tlsName } from '../base/net/tls.ts';
+import type { PeerTls } from '../base/net/http.ts';
+import { tlsName } from '../base/net/tls.ts';
 import { type StoreOptions, storeAddress } from './component-options.ts';
 import type { Config } from './config.ts';
 import { ConfigError } from './errors.ts';
@@ -19,13 +21,6 @@ export interface RestTls extends OwnCertificate {
   readonly ciphers?: string;
   readonly verifyClient: 'none' | 'optional' | 'required';
   readonly plainChecks?: boolean;
-}
-
-/** The TLS settings for requests to other members. */
-export interface PeerTls extends Partial<OwnCertificate> {
-  readonly ca?: Buffer;
-  readonly insecure: boolean;
-  readonly names: TlsNames;
 }
 
 export interface TlsInForce {

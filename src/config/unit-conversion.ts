@@ -2,7 +2,7 @@
  * Converts values such as `1MB` and `1min` in `/config` to plain numbers. Patroni 3.0.2 ignores all of `/config`
  * if it finds a unit where it expects a number; later versions do so for ttl, loop_wait and retry_timeout.
  */
-import type { Tree } from './merge.ts';
+import type { Tree } from '../base/objects.ts';
 import { parseBoolean, parseBytes, parseDuration } from './schema/values.ts';
 
 function seconds(value: string): number | undefined {

@@ -1,10 +1,9 @@
 /** PostgreSQL parameters that are known to be unusable without asking PostgreSQL. */
 
-import { isObject, valueAt } from '../base/objects.ts';
+import { isObject, type Tree, valueAt } from '../base/objects.ts';
 import { controlledProblem } from '../postgres/conf/commandline.ts';
 import { isSettingName } from '../postgres/conf/conftext.ts';
 import { describeFound } from './errors.ts';
-import type { Tree } from './merge.ts';
 import { settingText } from './schema/values.ts';
 
 /** The keys of a `postgresql` section that hold parameters. */

@@ -1,7 +1,6 @@
 /** Keeps secrets out of the configuration history, where they would outlast their removal from `/config`. Pure. */
-import { isObject } from '../base/objects.ts';
+import { isObject, type Tree } from '../base/objects.ts';
 import { isSecretName } from '../base/secret-names.ts';
-import type { Tree } from './merge.ts';
 import { secretAt } from './secret-faults.ts';
 import { SECRET } from './shared-keys.ts';
 

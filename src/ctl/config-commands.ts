@@ -3,7 +3,7 @@
 import { createReadStream } from 'node:fs';
 import { structuredPatch } from 'diff';
 import { messageOf } from '../base/errors.ts';
-import { isObject, valueAt } from '../base/objects.ts';
+import { isObject, type Tree, valueAt } from '../base/objects.ts';
 import { readable } from '../base/users/kept-files.ts';
 import { accessFaults } from '../config/access.ts';
 import { isTooDeep, MAX_DEPTH, TOO_DEEP } from '../core/model/input-limits.ts';
@@ -20,23 +20,17 @@ import { editedList, LIST_EDITS } from './config/list-edits.ts';
 import { yamlText } from './formats.ts';
 import { isPretty, type ResultOption, withResult } from './results.ts';
 
-type Fields = Readonly<Record<string, unknown>>;
-
 /** The dependencies of `edit-config` besides the session. */
 export interface EditTools {
   /** Parses YAML as the daemons do. @throws Error with `source` and the fault */
-  readonly parse: (text: string, source: string, warnings?: string[]) => Fields;
+  readonly parse: (text: string, source: string, warnings?: string[]) => Tree;
   /** One line for each part of a change that can be stored, but will not take effect. `checked`: a member has tried the parameters. */
-  readonly warnings?: (
-    before: Fields,
-    after: Fields,
-    checked: boolean,
-  ) => Promise<readonly string[]>;
+  readonly warnings?: (before: Tree, after: Tree, checked: boolean) => Promise<readonly string[]>;
   /** One line for each new value that Tenure could not use. `patroni`: members that run Patroni. */
-  readonly faults: (before: Fields, after: Fields, patroni: readonly string[]) => readonly string[];
+  readonly faults: (before: Tree, after: Tree, patroni: readonly string[]) => readonly string[];
   readonly parseRules: ParseRules;
   /** Converts values with units to plain numbers, which every version of Patroni reads. */
-  readonly plain: (values: Fields) => Fields;
+  readonly plain: (values: Tree) => Tree;
   /** Opens the text in an editor. @throws CtlError there is no editor, or it failed */
   readonly edit: (text: string, name: string) => Promise<string>;
   /** Saves the text, so that a failed edit can be recovered. @returns the file's path */
@@ -63,8 +57,8 @@ interface Proposal {
   /** For the configuration history. */
   readonly command: string;
   readonly view: ClusterView;
-  readonly before: Fields;
-  readonly wanted: Fields;
+  readonly before: Tree;
+  readonly wanted: Tree;
   readonly notes: readonly string[];
   /** Standard input held the change, and so cannot confirm it. */
   readonly usedInput?: boolean;
@@ -89,7 +83,7 @@ export async function showConfig({ store, terminal }: Session): Promise<void> {
   terminal.say(yamlText(valuesOf(await store.read())));
 }
 
-function valuesOf({ config, initialize, members }: ClusterView): Fields {
+function valuesOf({ config, initialize, members }: ClusterView): Tree {
   // The cluster name is probably mistyped, and no member would read the configuration.
   if (config.kind === 'absent' && initialize.kind === 'absent' && members.length === 0)
     throw new CtlError('cluster not found in etcd; check the cluster name and namespace');
@@ -279,15 +273,15 @@ async function changed(
   { scope, terminal }: Session,
   tools: EditTools,
   options: EditOptions,
-  before: Fields,
-): Promise<Fields> {
+  before: Tree,
+): Promise<Tree> {
   // Empty input, as from a failed program in a pipe, must not erase the configuration.
-  const parsed = (text: string, source: string): Fields => {
+  const parsed = (text: string, source: string): Tree => {
     const values = tools.parse(text, source);
     if (Object.keys(values).length > 0) return values;
     throw new CtlError(`${source} is empty; the configuration was not changed`);
   };
-  const read = async (file: string): Promise<Fields> =>
+  const read = async (file: string): Promise<Tree> =>
     parsed(file === '-' ? await terminal.input() : await contents(file), file);
   const { apply, replace } = options;
   const pairs = [
@@ -322,7 +316,7 @@ async function changed(
 }
 
 /** The item is text, not YAML, so that a pg_hba rule needs no further quotes. */
-function withItem(values: Fields, edit: (typeof LIST_EDITS)[number], pair: string): Fields {
+function withItem(values: Tree, edit: (typeof LIST_EDITS)[number], pair: string): Tree {
   const [, key, item] = /^\s*([\w.-]{1,100})\s*=\s*(\S.*)$/.exec(pair) ?? [];
   if (key === undefined || item === undefined)
     throw new CtlError(
@@ -336,7 +330,7 @@ function withItem(values: Fields, edit: (typeof LIST_EDITS)[number], pair: strin
 }
 
 /** Permanent slots that are named without a value. */
-function bareSlots(values: Fields): readonly (readonly [key: string, name: string])[] {
+function bareSlots(values: Tree): readonly (readonly [key: string, name: string])[] {
   return SLOT_KEYS.flatMap((key) =>
     Object.entries(isObject(values[key]) ? values[key] : {})
       .filter(([, value]) => value === null)
@@ -345,7 +339,7 @@ function bareSlots(values: Fields): readonly (readonly [key: string, name: strin
 }
 
 /** Keys without a value are dropped, except among permanent slots, where they name physical slots. */
-function replacement(values: Fields): Fields {
+function replacement(values: Tree): Tree {
   const slots = SLOT_KEYS.filter((key) => isObject(values[key])).map((key) => [key, values[key]]);
   return { ...merge({}, values), ...Object.fromEntries(slots) };
 }
@@ -359,7 +353,7 @@ async function contents(file: string): Promise<string> {
 }
 
 /** The value is YAML. Null removes the key, and every map that becomes empty. */
-function withPair(values: Fields, pair: string, parse: EditTools['parse']): Fields {
+function withPair(values: Tree, pair: string, parse: EditTools['parse']): Tree {
   const [, path = '', text = ''] = /^\s*([^=]*?)\s*=(.*)$/s.exec(pair) ?? [];
   if (path === '')
     throw new CtlError(`Invalid parameter setting ${pair}: allowed: KEY=VALUE, such as ttl=30`);
@@ -378,10 +372,10 @@ function keysOf(path: string): readonly string[] {
   return parameter === undefined ? path.split('.') : ['postgresql', 'parameters', parameter];
 }
 
-function withValue(values: Fields, [key = '', ...rest]: readonly string[], value: unknown): Fields {
+function withValue(values: Tree, [key = '', ...rest]: readonly string[], value: unknown): Tree {
   const { [key]: old, ...others } = values;
   if (rest.length === 0) return value === null ? others : { ...values, [key]: value };
   const below = typeof old === 'object' && old !== null && !Array.isArray(old) ? old : {};
-  const inside = withValue(below as Fields, rest, value);
+  const inside = withValue(below as Tree, rest, value);
   return Object.keys(inside).length === 0 ? others : { ...values, [key]: inside };
 }

@@ -1,5 +1,6 @@
 /** The member table printed by `list` and `topology`. */
 
+import type { Tree } from '../base/objects.ts';
 import { synchronousModeIn } from '../config/defaults.ts';
 import { hostPort } from '../core/model/address.ts';
 import { outdatedText } from '../core/model/binaries.ts';
@@ -145,22 +146,20 @@ function detailOf(member: MemberBody, of: keyof MemberBody, format: ListFormat):
   const forPeople = format === 'pretty' || format === 'topology';
   if (of === 'pending_restart') return '*';
   if (of === 'pending_restart_reason')
-    return reasons(value as Fields, forPeople).join(format === 'tsv' ? ', ' : '\n');
-  if (of === 'scheduled_restart') return schedule(value as Fields);
+    return reasons(value as Tree, forPeople).join(format === 'tsv' ? ', ' : '\n');
+  if (of === 'scheduled_restart') return schedule(value as Tree);
   return forPeople || format === 'tsv' ? yamlText(value, format !== 'pretty').trim() : value;
 }
 
-type Fields = Readonly<Record<string, unknown>>;
-
-function reasons(settings: Fields, short: boolean): string[] {
+function reasons(settings: Tree, short: boolean): string[] {
   return Object.entries(settings).map(([name, change]) => {
-    const { old_value: before, new_value: after } = change as Fields;
+    const { old_value: before, new_value: after } = change as Tree;
     const reason = `${name}: ${before}->${after}`;
     return short && reason.length > LONGEST_REASON ? `${name}: [hidden - too long]` : reason;
   });
 }
 
-function schedule({ schedule: at, postgres_version: version }: Fields): string {
+function schedule({ schedule: at, postgres_version: version }: Tree): string {
   return version === undefined ? String(at) : `${at} if version < ${version}`;
 }
 

@@ -57,13 +57,13 @@ import { why } from './why.ts';
 export interface Wiring {
   readonly terminal: Terminal;
   readonly runSql: RunSql;
-  readonly backup?: (globals: Globals) => Promise<BackupCommands>;
-  readonly machines?: () => Promise<MachineCommands>;
+  readonly backup: (globals: Globals) => Promise<BackupCommands>;
+  readonly machines: () => Promise<MachineCommands>;
   /** Whether `init` or `join` set up this machine. */
   readonly isMachine?: () => boolean;
   /** The configuration that `open` will read. Undefined: the environment alone. */
   readonly configFile?: (globals: Globals) => string | undefined;
-  readonly runImport?: RunImport;
+  readonly runImport: RunImport;
   readonly editTools: () => Promise<EditTools>;
   /** Opens a session for each cluster, or for the configured one if none is named. */
   readonly open: (
@@ -108,7 +108,6 @@ export async function run(args: readonly string[], wiring: Wiring): Promise<numb
   addConfigHistory(program, commands);
   addQuery(program, commands);
   addBackup(program, commands, async () => {
-    if (wiring.backup === undefined) throw new CtlError('the backup commands are not available');
     const { dcs, ...globals } = program.opts<Globals & { readonly dcs?: string }>();
     return await wiring.backup({ dcsUrl: dcs, ...globals });
   });
@@ -191,7 +190,6 @@ function addMachines(program: Command, commands: Commands): void {
     return (configFile ?? dcsUrl ?? dcs) !== undefined;
   };
   const load = async (): Promise<MachineCommands> => {
-    if (wiring.machines === undefined) throw new CtlError('this command is not available');
     if (namesCluster())
       throw new CtlError("this command acts on this machine's own cluster; leave out -c and -d");
     return await wiring.machines();

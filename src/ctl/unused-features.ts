@@ -1,8 +1,7 @@
 /** What a new cluster of `init` has or offers, and an older or adopted one may not use yet. Pure. */
-import { valueAt } from '../base/objects.ts';
+import { type Tree, valueAt } from '../base/objects.ts';
 import { sudo } from '../base/system-commands.ts';
 import { readDynamic } from '../config/dynamic.ts';
-import type { Tree } from '../config/merge.ts';
 import { parseBoolean, parseDuration } from '../config/schema/values.ts';
 import { FAST_FAILOVER, READ_SETTINGS } from '../machines/daemon/config.ts';
 

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { messageOf } from '../base/errors.ts';
 import { writeIfChanged } from '../base/files.ts';
 import type { Log } from '../base/log/log.ts';
-import { isObject } from '../base/objects.ts';
+import { isObject, type Tree } from '../base/objects.ts';
 import { WarnOnce } from '../base/warn-once.ts';
 import { accessFaults } from '../config/access.ts';
 import { keepBackupSection, withClusterBackup } from '../config/cluster-backup.ts';
@@ -38,8 +38,6 @@ import {
   withCloneHold,
 } from './maintenance-settings.ts';
 import { StateFile } from './state-file.ts';
-
-type Tree = Readonly<Record<string, unknown>>;
 
 export class Policy implements PolicySource {
   readonly #log: Log;

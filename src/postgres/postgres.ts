@@ -4,6 +4,7 @@
  */
 
 import { TimeoutError } from '../base/clock.ts';
+import type { ProcessIdentity } from '../base/proc.ts';
 import type { Activity } from '../core/model/activity.ts';
 import type { Backup } from '../core/model/backup.ts';
 import type {
@@ -122,12 +123,6 @@ export const BRIEF_KEEP_MS = 100;
 
 /** Reports a job's progress. `phase` and `percent` are for display; rules read `stage`, which defaults to `other`. */
 export type Progress = (phase: string, percent?: number, stage?: JobStage) => void;
-
-/** Identifies a process. The start time is included because pids are reused. */
-export interface ProcessId {
-  readonly pid: number;
-  readonly startTicks: number;
-}
 
 export interface StopPreparation {
   /** Members that may take over; they stay connected when all of them are stalled. */
@@ -324,7 +319,7 @@ export interface Postgres {
   promote(
     reservedTimeline: number | null,
     timeoutMs: number,
-    permission: (asked: ProcessId) => Promise<void>,
+    permission: (asked: ProcessIdentity) => Promise<void>,
     onWritable?: (timeline: number) => void,
     options?: PromotionOptions,
   ): Promise<number>;

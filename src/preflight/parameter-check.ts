@@ -5,15 +5,14 @@ import { join } from 'node:path';
 import { RealClock } from '../base/clock.ts';
 import { messageOf } from '../base/errors.ts';
 import { temporaryFolder } from '../base/files.ts';
-import { valueAt } from '../base/objects.ts';
+import { stringAt } from '../base/objects.ts';
 import {
   type Parameter,
   parameterProblem,
   parameterWarning,
 } from '../config/unusable-parameters.ts';
 import { isControlled } from '../postgres/conf/commandline.ts';
-import { settingLine } from '../postgres/conf/conftext.ts';
-import { findRejectedSettings } from '../postgres/conf/invalid-settings.ts';
+import { rejectedAmong } from '../postgres/conf/invalid-settings.ts';
 import { Tools } from '../postgres/exec/tools.ts';
 
 /**
@@ -47,33 +46,18 @@ export async function rejectedParameters(
 }
 
 async function findPostgres(section: unknown): Promise<string> {
-  const text = (...path: string[]): string => {
-    const value = valueAt(section, path);
-    return typeof value === 'string' ? value : '';
-  };
-  const version = await readFile(join(text('data_dir'), 'PG_VERSION'), 'utf8').catch(() => '');
-  const tools = new Tools(text('bin_dir'), {
-    postgres: text('bin_name', 'postgres') || 'postgres',
+  const version = await readFile(join(stringAt(section, 'data_dir'), 'PG_VERSION'), 'utf8').catch(
+    () => '',
+  );
+  const tools = new Tools(stringAt(section, 'bin_dir'), {
+    postgres: stringAt(section, 'bin_name', 'postgres') || 'postgres',
   });
   return tools.find('postgres', Number(version) || null);
 }
 
 async function dryRun(postgres: string, parameters: readonly Parameter[]): Promise<string[]> {
   await using dataDir = await temporaryFolder('tenure-check-');
-  const rejected = await findRejectedSettings(
-    {
-      clock: new RealClock(),
-      postgres,
-      dataDir: dataDir.path,
-      path: join(dataDir.path, 'postgresql.conf'),
-    },
-    (left) =>
-      parameters
-        .filter(({ name }) => !left.has(name.toLowerCase()))
-        .map(({ name, value }) => `${settingLine(name, value)}\n`)
-        .join(''),
-    new Set(parameters.map(({ name }) => name.toLowerCase())),
-  );
+  const rejected = await rejectedAmong(parameters, new RealClock(), postgres, dataDir.path);
   return parameters.flatMap((parameter) => {
     const why = rejected.get(parameter.name.toLowerCase());
     return why === undefined

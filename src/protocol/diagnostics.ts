@@ -1,11 +1,12 @@
 /** The body of `POST /api/db/diagnostics`, for `tenurectl doctor`. It holds no password, command or pg_hba option. */
+
 import * as z from 'zod';
-import type { Known } from '../core/model/known.ts';
 import { dataHealth } from './damage.ts';
 import { fileFacts } from './files.ts';
 import { inventorySchema } from './inventory.ts';
 import type { Parsed } from './parsed.ts';
 import { failedLogin, refusedCheck } from './refusals.ts';
+import { known } from './resources.ts';
 
 const names = (): z.ZodType<string[]> => z.array(z.string());
 const text = (): z.ZodType<string | null> => z.string().nullable();
@@ -15,12 +16,6 @@ const dates = () => ({
   /** The CA whose dates these are, if it expires before the certificate itself. */
   authority: z.string().optional(),
 });
-
-const known = <T>(value: z.ZodType<T>): z.ZodType<Known<T>> =>
-  z.union([
-    z.object({ known: z.literal(true), value }),
-    z.object({ known: z.literal(false), why: z.string() }),
-  ]);
 
 const policy = () =>
   z.object({

@@ -1,13 +1,11 @@
 /** Merge-patch, as `PATCH /config` and `tenurectl edit-config` understand it (C-3.6). Pure. */
-import { isObject } from '../base/objects.ts';
-
-type Fields = Readonly<Record<string, unknown>>;
+import { isObject, type Tree } from '../base/objects.ts';
 
 /**
  * Null deletes, maps are merged, everything else replaces. Values keep their types, and keys that
  * nobody knows stay (appendix B 17).
  */
-export function merge(base: Fields, patch: Fields): Fields {
+export function merge(base: Tree, patch: Tree): Tree {
   const merged: Record<string, unknown> = { ...base };
   for (const [key, value] of Object.entries(patch)) {
     const below = Object.hasOwn(merged, key) ? merged[key] : undefined;

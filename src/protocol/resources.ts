@@ -7,7 +7,7 @@ import { lockQueue } from './lock-queues.ts';
 import type { Parsed } from './parsed.ts';
 import { failedLogin } from './refusals.ts';
 
-const known = <T>(value: z.ZodType<T>): z.ZodType<Known<T>> =>
+export const known = <T>(value: z.ZodType<T>): z.ZodType<Known<T>> =>
   z.union([
     z.object({ known: z.literal(true), value }),
     z.object({ known: z.literal(false), why: z.string() }),

@@ -18,15 +18,15 @@ const text = (): z.ZodType<string | null> => z.string().nullable();
 const number = (): z.ZodType<number | null> => z.number().nullable();
 export const lsnBytes = (): z.ZodType<number | null> => z.int().nonnegative().nullable();
 
-export const clusterState = () =>
-  z.enum([
-    'healthy',
-    'degraded',
-    'failover_in_progress',
-    'failover_complete',
-    'recovery_in_progress',
-    'unknown',
-  ]);
+export const CLUSTER_STATES = [
+  'healthy',
+  'degraded',
+  'failover_in_progress',
+  'failover_complete',
+  'recovery_in_progress',
+  'unknown',
+] as const;
+export const clusterState = () => z.enum(CLUSTER_STATES);
 
 export const connections = () =>
   z.object({

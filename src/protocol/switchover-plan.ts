@@ -1,17 +1,24 @@
 /** The dry run of a switchover: `GET /api/db/switchover/plan?candidate=NAME`. */
-export interface SwitchoverPlan {
-  readonly possible: boolean;
-  readonly leader: string | null;
-  /** The member that would be promoted. */
-  readonly candidate: string | null;
-  /** What would happen, or why the switchover would be refused. */
-  readonly reason: string;
-  /** What the switchover would cost: missing software and unlogged tables. Absent: nothing. */
-  readonly warnings?: readonly string[] | undefined;
-  readonly members: readonly {
-    readonly name: string;
-    readonly eligible: boolean;
-    readonly reason: string | null;
-    readonly lagBytes: number | null;
-  }[];
-}
+import { z } from 'zod';
+
+export const switchoverPlan = () =>
+  z.object({
+    possible: z.boolean(),
+    leader: z.string().nullable(),
+    candidate: z.string().nullable().describe('The member that would be promoted.'),
+    reason: z.string().describe('What would happen, or why the switchover would be refused.'),
+    warnings: z
+      .array(z.string())
+      .optional()
+      .describe('Software that a candidate lacks, and the unlogged tables.'),
+    members: z.array(
+      z.object({
+        name: z.string(),
+        eligible: z.boolean(),
+        reason: z.string().nullable(),
+        lagBytes: z.number().nullable(),
+      }),
+    ),
+  });
+
+export type SwitchoverPlan = z.infer<ReturnType<typeof switchoverPlan>>;

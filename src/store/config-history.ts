@@ -4,7 +4,7 @@
  */
 import type { Clock } from '../base/clock.ts';
 import { messageOf } from '../base/errors.ts';
-import { isObject } from '../base/objects.ts';
+import { isObject, type Tree } from '../base/objects.ts';
 import { SingleFlight } from '../base/single-flight.ts';
 import { parseJson } from '../core/model/input-limits.ts';
 import type { ConfigAuthor, ConfigVersion } from '../protocol/config-history.ts';
@@ -27,7 +27,6 @@ const RETRY_MS = 30_000;
 /** A conflict means that another recorder has made progress. */
 const ATTEMPTS = 5;
 
-type Tree = Readonly<Record<string, unknown>>;
 type Stored = Pick<KeyValue, 'value' | 'modRevision'>;
 
 export interface Recording {

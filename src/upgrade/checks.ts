@@ -5,8 +5,8 @@ import { messageOf } from '../base/errors.ts';
 import { exists, readIfThere } from '../base/files.ts';
 import { NEWEST_VERSION } from '../base/program-versions.ts';
 import { FLAGS_FOR_OLDEST_PEER } from '../base/version.ts';
-import { readSetting, settingLine } from '../postgres/conf/conftext.ts';
-import { findRejectedSettings } from '../postgres/conf/invalid-settings.ts';
+import { readSetting } from '../postgres/conf/conftext.ts';
+import { rejectedAmong } from '../postgres/conf/invalid-settings.ts';
 import type { Parts } from '../postgres/parts.ts';
 import { unreadableOwnFile } from '../postgres/provision/own-files.ts';
 import { realDataDir } from '../postgres/provision/swap.ts';
@@ -305,15 +305,7 @@ async function rejectedSettings(
   // These are valid only for a role or a database, and need a connection to be checked.
   const checked = settings.filter(({ name }) => !['role', 'session_authorization'].includes(name));
   try {
-    const rejected = await findRejectedSettings(
-      { clock: parts.clock, postgres, dataDir, path: join(dataDir, 'postgresql.conf') },
-      (left) =>
-        checked
-          .filter(({ name }) => !left.has(name.toLowerCase()))
-          .map(({ name, value }) => `${settingLine(name, value)}\n`)
-          .join(''),
-      new Set(checked.map(({ name }) => name.toLowerCase())),
-    );
+    const rejected = await rejectedAmong(checked, parts.clock, postgres, dataDir);
     return [...rejected].map(([name, why]) => {
       const sources = checked
         .filter((one) => one.name.toLowerCase() === name)

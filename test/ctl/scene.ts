@@ -136,8 +136,12 @@ export class Scene {
 
   /** Runs one command, and gives its exit code. @throws what ends it */
   run(...args: readonly string[]): Promise<number> {
+    const absent = (): Promise<never> => Promise.reject(new Error('the scene does not have it'));
     return run(args, {
       terminal: this.person,
+      backup: absent,
+      machines: absent,
+      runImport: absent,
       runSql: this.runSql,
       open: async (_globals, clusters) =>
         clusters.map(() => this.session).concat(clusters.length === 0 ? this.session : []),

@@ -6,8 +6,8 @@ import {
   type MemberStatus,
   type SlotStatus,
 } from '../../protocol/cluster-status.ts';
+import { CLUSTER_STATES } from '../../protocol/status-schemas.ts';
 import {
-  CLUSTER_STATES,
   isAnswering,
   isPrimaryHealthy,
   leaderStatusOf,

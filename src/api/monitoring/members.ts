@@ -1,14 +1,5 @@
 /** Selects and classifies members, for the monitoring routes and the metrics. */
-import type { ClusterState, ClusterStatus, MemberStatus } from '../../protocol/cluster-status.ts';
-
-export const CLUSTER_STATES = [
-  'healthy',
-  'degraded',
-  'failover_in_progress',
-  'failover_complete',
-  'recovery_in_progress',
-  'unknown',
-] as const satisfies readonly ClusterState[];
+import type { ClusterStatus, MemberStatus } from '../../protocol/cluster-status.ts';
 
 /** The holder of the leader key. Its PostgreSQL may be down or not yet promoted. */
 export function leaderStatusOf({ leader, members }: ClusterStatus): MemberStatus | null {

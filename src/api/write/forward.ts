@@ -4,6 +4,7 @@
  * The request goes to the same path on the member, not to `/restart`. The member then checks its own name and the
  * caller's address, and Patroni, which cannot, answers 501.
  */
+
 import type { IncomingMessage } from 'node:http';
 import { messageOf } from '../../base/errors.ts';
 import { bodyOf, exchange } from '../../base/net/http.ts';
@@ -11,21 +12,14 @@ import { FORWARDED_FOR } from '../http/access.ts';
 import { bearerOf, credentialsOf } from '../http/login.ts';
 import { type Reply, reply } from '../operator.ts';
 import type { Fields, Handler, Route, WriteContext } from '../route.ts';
-import { reinitialize, restart } from './restart.ts';
+import { RESTART_RESPONSES, reinitialize, restart } from './restart.ts';
 
 /** A restart answers only after the shutdown checkpoint and recovery, ms. */
 const ANSWER_MS = 600_000;
 const RELAYED_HEADERS = ['content-type', 'tenure-why', 'www-authenticate', 'retry-after'];
 
 export const MEMBER_ROUTES: readonly Route[] = [
-  memberRoute('restart', restart, {
-    200: 'PostgreSQL was restarted.',
-    202: 'The restart is scheduled.',
-    400: 'A field is unknown or invalid.',
-    409: 'Another restart is already scheduled.',
-    422: 'The time is invalid or in the past.',
-    500: 'A restart cannot be scheduled while the cluster is paused.',
-  }),
+  memberRoute('restart', restart, RESTART_RESPONSES),
   memberRoute('reinitialize', reinitialize, { 200: 'The clone has started.' }),
 ];
 

@@ -54,6 +54,15 @@ const ReinitializeBody = z.object({
 
 const PAUSED = reply(500, "Can't schedule restart in the paused state");
 
+export const RESTART_RESPONSES = {
+  200: 'PostgreSQL was restarted.',
+  202: 'The restart is scheduled.',
+  400: 'A field is unknown or invalid.',
+  409: 'Another restart is already scheduled.',
+  422: 'The time is invalid or in the past.',
+  500: 'A restart cannot be scheduled while the cluster is paused.',
+};
+
 export const restart = withSchema(RestartBody, restartOrSchedule, refuseRestart);
 
 async function restartOrSchedule(

@@ -1,7 +1,8 @@
 /** `PATRONI_*` and `TENURE_*` variables, which override the file (C-6.1). `TENURE_*` takes precedence. */
+import type { Tree } from '../../base/objects.ts';
 import { TOO_DEEP } from '../../core/model/input-limits.ts';
 import { ConfigError } from '../errors.ts';
-import { overlay, type Tree } from '../merge.ts';
+import { overlay } from '../merge.ts';
 import { type Environment, withFileVariables } from './file-variables.ts';
 import { parseYaml } from './yaml.ts';
 

@@ -1,8 +1,7 @@
 /** Translates former key names and alternative values to the current ones. */
 
-import { isObject } from '../../base/objects.ts';
+import { isObject, type Tree } from '../../base/objects.ts';
 import { textOf } from '../../core/model/text.ts';
-import type { Tree } from '../merge.ts';
 import { isOff } from '../schema/inspect.ts';
 
 type Layer = readonly [name: string, tree: Tree];

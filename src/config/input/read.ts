@@ -3,11 +3,11 @@
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { messageOf } from '../../base/errors.ts';
-import { isObject } from '../../base/objects.ts';
+import { isObject, type Tree } from '../../base/objects.ts';
 import { keptListing, readable } from '../../base/users/kept-files.ts';
 import { MAX_BYTES, TOO_LARGE } from '../../core/model/input-limits.ts';
 import { ConfigError } from '../errors.ts';
-import { overlay, patched, type Tree, withoutNulls } from '../merge.ts';
+import { overlay, patched, withoutNulls } from '../merge.ts';
 import { type EnvironmentRead, readEnvironment } from './environment.ts';
 import type { Environment } from './file-variables.ts';
 import { renamed, withSrvNames, withUrlLogin } from './former-names.ts';

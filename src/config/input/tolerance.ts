@@ -4,9 +4,8 @@
  * an error where a guess could open the REST API or cost data.
  */
 import type * as z from 'zod';
-import { isObject, valueAt } from '../../base/objects.ts';
+import { isObject, type Tree, valueAt } from '../../base/objects.ts';
 import { faultLine, pathText } from '../errors.ts';
-import type { Tree } from '../merge.ts';
 import { isOff } from '../schema/inspect.ts';
 import { parseBytes, parseInteger } from '../schema/values.ts';
 

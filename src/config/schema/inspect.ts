@@ -1,8 +1,7 @@
 /** Finds unknown, unsupported and refused keys by comparing a configuration with its JSON Schema. */
 import * as z from 'zod';
-import { isObject } from '../../base/objects.ts';
+import { isObject, type Tree } from '../../base/objects.ts';
 import { pathText } from '../errors.ts';
-import type { Tree } from '../merge.ts';
 import { dynamicSchema } from './dynamic.ts';
 import type { Marks } from './unsupported-keys.ts';
 

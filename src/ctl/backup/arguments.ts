@@ -2,8 +2,8 @@
 
 import { type Command, Option } from 'commander';
 import type { Repo } from '../../config/schema/backup.ts';
-import type { Session } from '../../procedures/session.ts';
 import { type Format, formatOption } from '../formats.ts';
+import type { OnCluster } from '../inputs.ts';
 import { type InPlaceOptions, withInPlaceOptions } from '../maintenance/restore/arguments.ts';
 
 export interface RepoOption {
@@ -47,13 +47,9 @@ export interface BackupCommands {
 
 const NO_WAIT = ['--no-wait', 'return as soon as the job is submitted'] as const;
 
-interface Sessions {
-  on(cluster: string | undefined, work: (session: Session) => Promise<unknown>): Promise<void>;
-}
-
 export function addBackup(
   program: Command,
-  sessions: Sessions,
+  sessions: OnCluster,
   load: () => Promise<BackupCommands>,
 ): void {
   const backup = program.command('backup').description('create, list, verify and restore backups');
@@ -115,7 +111,7 @@ export function addBackup(
 
 function addRestore(
   backup: Command,
-  sessions: Sessions,
+  sessions: OnCluster,
   load: () => Promise<BackupCommands>,
 ): void {
   const command: Command = backup

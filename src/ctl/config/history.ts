@@ -2,8 +2,7 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { diffArrays } from 'diff';
-import { isObject } from '../../base/objects.ts';
-import type { Tree } from '../../config/merge.ts';
+import { isObject, type Tree } from '../../base/objects.ts';
 import { hasWithheld, withoutSecrets } from '../../config/withheld-secrets.ts';
 import type { ClusterView } from '../../core/model/model.ts';
 import { CtlError } from '../../procedures/errors.ts';

@@ -1,7 +1,6 @@
 /** What `revert-config` writes: an earlier version, with those present values that it must not or cannot undo. Pure. */
 import { isDeepStrictEqual } from 'node:util';
-import { isObject, valueAt } from '../../base/objects.ts';
-import type { Tree } from '../../config/merge.ts';
+import { isObject, type Tree, valueAt } from '../../base/objects.ts';
 import { hasWithheld, withheld } from '../../config/withheld-secrets.ts';
 import { isDrill, SLOT_KEYS } from '../../core/model/settings.ts';
 import { withDrill } from '../../machines/sites/link-keys.ts';

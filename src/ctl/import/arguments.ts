@@ -1,19 +1,13 @@
 /** The arguments and options of `tenurectl import`. No message repeats one that may hold a password. */
+
 import { type Command, Option } from 'commander';
 import type { ImportRequest } from '../../importer/request.ts';
-import { CtlError } from '../../procedures/errors.ts';
-import type { Session } from '../../procedures/session.ts';
 import type { Terminal } from '../../procedures/terminal.ts';
-import type { Inputs } from '../inputs.ts';
+import type { OnCluster } from '../inputs.ts';
 import type { RunImport } from './command.ts';
 
-interface Commands {
-  readonly wiring: { readonly terminal: Terminal; readonly runImport?: RunImport };
-  on(
-    cluster: string | undefined,
-    work: (session: Session) => Promise<unknown>,
-    inputs: Inputs,
-  ): Promise<void>;
+interface Commands extends OnCluster {
+  readonly wiring: { readonly terminal: Terminal; readonly runImport: RunImport };
 }
 
 interface Given extends Omit<ImportRequest, 'method' | 'source' | 'password' | 'cutoverTimeoutMs'> {
@@ -84,7 +78,6 @@ export function addImport(
       const [source = '', cluster] = words.toReversed();
       const problem = usageProblem(words, given);
       if (problem !== null) command.error(`error: ${problem}`);
-      if (runImport === undefined) throw new CtlError('the import command is not available');
       if (WITH_PASSWORD.test(source)) {
         // Overwrites the arguments that ps shows.
         process.title = 'tenurectl import';

@@ -1,7 +1,9 @@
 /** The arguments of the commands that set up and remove machines. commands.ts carries them out. */
+
 import { type Command, Option } from 'commander';
 import { type ProcedureOptions, SETUP_TIMEOUT_SECONDS } from '../../procedures/procedure.ts';
 import { type Format, formatOption } from '../formats.ts';
+import { afterCluster } from '../inputs.ts';
 import { timeoutOption, withProcedureOptions } from '../maintenance/arguments.ts';
 import { type ResultOption, resultOption } from '../results.ts';
 import { type InitBackupOptions, withInitBackupOptions } from './setup/backups/arguments.ts';
@@ -277,8 +279,7 @@ function addRemove(member: Command, remove: Remove): void {
     .usage('[options] [cluster] <name>')
     .argument('<name...>')
     .action((words: string[], options: ProcedureFlags, command: Command) => {
-      if (words.length > 2) command.error('error: expected [cluster] <name>');
-      const [name = '', cluster] = words.toReversed();
+      const [name, cluster] = afterCluster(words, command, 'name');
       if (cluster !== undefined && options.root !== undefined)
         command.error('error: with --root, give only the name of the machine');
       return remove(cluster, name, options);

@@ -1,16 +1,13 @@
 /** The arguments and options of `tenurectl silence`. */
-import { type Command, Option } from 'commander';
-import type { Session } from '../../procedures/session.ts';
-import { type Format, formatOption } from '../formats.ts';
-import type { AddOptions } from './commands.ts';
 
-interface Commands {
-  on(cluster: string | undefined, work: (session: Session) => Promise<unknown>): Promise<void>;
-}
+import { type Command, Option } from 'commander';
+import { type Format, formatOption } from '../formats.ts';
+import { afterCluster, type OnCluster } from '../inputs.ts';
+import type { AddOptions } from './commands.ts';
 
 const load = () => import('./commands.ts');
 
-export function addSilences(program: Command, commands: Commands): void {
+export function addSilences(program: Command, commands: OnCluster): void {
   const silence = program.command('silence').description('silence a finding for a time');
   const withId = (name: 'add' | 'remove', description: string): Command =>
     silence
@@ -21,10 +18,9 @@ export function addSilences(program: Command, commands: Commands): void {
       .option('-m, --member <name>', 'only for this member')
       .option('--subject <subject>', "only for this subject, such as a slot's name")
       .action((words: string[], options: AddOptions, command: Command) => {
-        if (words.length > 2) command.error('error: expected [cluster] <id>');
+        const [id, cluster] = afterCluster(words, command, 'id');
         if (name === 'add' && (options.for ?? options.until) === undefined)
           command.error('error: a silence needs an end; give --for or --until');
-        const [id = '', cluster] = words.toReversed();
         return commands.on(cluster, async (session) => (await load())[name](session, id, options));
       });
   withId('add', 'silence the findings with this id')

@@ -4,6 +4,7 @@ import { isPaused } from '../../core/model/cluster.ts';
 import { clusterTimeline, type Position } from '../../core/model/history.ts';
 import { formatLsn } from '../../core/model/lsn.ts';
 import { releaseRefusals } from '../../core/model/release.ts';
+import type { LiveMember } from '../../procedures/members.ts';
 import {
   isReplicating,
   isStandby,
@@ -11,7 +12,6 @@ import {
   possibleLeaders,
   runningLeader,
   type Site,
-  type SiteMember,
   type Sites,
 } from './site.ts';
 
@@ -86,7 +86,7 @@ function beforeDemotion({ source, target }: Sites, maxLagBytes: number): SiteSte
 }
 
 function replicationProblem(
-  member: SiteMember,
+  member: LiveMember,
   primary: Position,
   maxLagBytes: number,
 ): string | null {
@@ -141,7 +141,7 @@ function endOfWal({ source, target }: Sites): Position | null {
   return [source, target].map(shutdownOf).find((end) => end !== null && isLast(end)) ?? null;
 }
 
-function isBeyond(member: SiteMember, end: Position): boolean {
+function isBeyond(member: LiveMember, end: Position): boolean {
   const timeline = member.live.timeline ?? member.timeline ?? 0;
   const replayed = member.live.xlog?.replayed_location ?? 0;
   return timeline === end.timeline ? replayed > end.lsn : timeline > end.timeline;

@@ -5,6 +5,7 @@ import { messageOf } from '../../base/errors.ts';
 import { upstreamOf } from '../../core/situation.ts';
 import { clusterStatusOf, stateOf } from '../../peers/member-status.ts';
 import { CtlError } from '../../procedures/errors.ts';
+import type { LiveMember } from '../../procedures/members.ts';
 import type { Session } from '../../procedures/session.ts';
 import type { SlotStatus } from '../../protocol/cluster-status.ts';
 import type { Diagnostics } from '../../protocol/diagnostics.ts';
@@ -16,7 +17,7 @@ import {
   lastRecordConcerns,
   settingConcerns,
 } from './reversed-roles.ts';
-import { possibleLeaders, runningLeader, type Site, type SiteMember, type Sites } from './site.ts';
+import { possibleLeaders, runningLeader, type Site, type Sites } from './site.ts';
 
 export type Sessions = Readonly<Record<keyof Sites, Session>>;
 
@@ -31,7 +32,7 @@ async function observeSite(session: Session, label: Site['label']): Promise<Site
   const view = await session.store.read().catch((error: unknown) => {
     throw new CtlError(`the etcd of ${label} cannot be read: ${messageOf(error)}`);
   });
-  const members = view.members.map(async (member): Promise<SiteMember> => {
+  const members = view.members.map(async (member): Promise<LiveMember> => {
     const live = await stateOf(session, member);
     if (typeof live === 'string') return { ...member, live: {}, error: live };
     if (live.patroni?.name !== member.name || live.patroni.scope !== session.scope)
@@ -58,12 +59,12 @@ export async function memberConcerns(
   sites: Sites,
   checkHba: boolean,
 ): Promise<readonly Concern[]> {
-  const diagnose = async (side: keyof Sites, member: SiteMember): Promise<Diagnostics> => {
+  const diagnose = async (side: keyof Sites, member: LiveMember): Promise<Diagnostics> => {
     const { diagnostics } = await askMember(sessions[side], member);
     if (diagnostics.known) return diagnostics.value;
     throw new CtlError(`${member.name} of the ${side} cannot be checked: ${diagnostics.why}`);
   };
-  const asFollower = async (member: SiteMember): Promise<Follower> => {
+  const asFollower = async (member: LiveMember): Promise<Follower> => {
     const host = checkHba ? upstreamOf(member)?.host : undefined;
     const found = host === undefined ? [] : await lookup(host, { all: true }).catch(() => []);
     const addresses = found.map(({ address }) => address);

@@ -1,6 +1,6 @@
 /** `remove-site`: forgets the other site, and leaves the shared stanza to one of the two. */
+import type { Tree } from '../../base/objects.ts';
 import { sharedBackup } from '../../config/cluster-backup.ts';
-import type { Tree } from '../../config/merge.ts';
 import type { Cluster } from '../../machines/cluster.ts';
 import { daemonConfig } from '../../machines/recovery/local-server.ts';
 import { withDrill, withSiteSlot } from '../../machines/sites/link-keys.ts';

@@ -1,21 +1,16 @@
 /** The observed state of one of the two clusters in a site switchover. Pure. */
-import type { ClusterView, Member } from '../../core/model/model.ts';
+
+import type { ClusterView } from '../../core/model/model.ts';
 import { asksForStandbyCluster } from '../../core/model/settings.ts';
 import { staysOutOfRace } from '../../core/model/tags.ts';
-import type { State } from '../../peers/member-status.ts';
+import type { LiveMember } from '../../procedures/members.ts';
 
 export interface Site {
   /** Messages use this, because both clusters may have the same scope. */
   readonly label: 'the source' | 'the target';
   readonly scope: string;
   readonly view: ClusterView;
-  readonly members: readonly SiteMember[];
-}
-
-export interface SiteMember extends Member {
-  /** Its answer to GET /patroni; empty if there was none. */
-  readonly live: State;
-  readonly error: string | null;
+  readonly members: readonly LiveMember[];
 }
 
 export interface Sites {
@@ -36,7 +31,7 @@ export function isStandby(view: ClusterView): boolean {
 export function runningLeader(
   { view, members }: Site,
   role: 'primary' | 'standby_leader',
-): SiteMember | undefined {
+): LiveMember | undefined {
   return members.find(
     ({ name, live }) =>
       name === view.leader?.name && live.role === role && live.state === 'running',
@@ -44,11 +39,11 @@ export function runningLeader(
 }
 
 /** The leader, and the members that could replace it at any moment. */
-export function possibleLeaders({ view, members }: Site): readonly SiteMember[] {
+export function possibleLeaders({ view, members }: Site): readonly LiveMember[] {
   return members.filter(({ name, tags }) => name === view.leader?.name || !staysOutOfRace(tags));
 }
 
-export function isReplicating({ live }: SiteMember): boolean {
+export function isReplicating({ live }: LiveMember): boolean {
   return live.replication_state === 'streaming' || live.replication_state === 'in archive recovery';
 }
 

@@ -1,6 +1,7 @@
 /** `switchover-site`: observes both clusters and carries out the next step until the move is complete. */
 
 import { messageOf } from '../../base/errors.ts';
+import type { Tree } from '../../base/objects.ts';
 import { CtlError } from '../../procedures/errors.ts';
 import type { Session } from '../../procedures/session.ts';
 import { followSteps } from '../../procedures/step-loop.ts';
@@ -26,8 +27,6 @@ export interface SiteOptions extends RemoteOptions {
   readonly resume?: boolean;
   readonly force: boolean;
 }
-
-type Fields = Readonly<Record<string, unknown>>;
 
 interface RoleChange {
   readonly kind: 'demote' | 'promote';
@@ -164,7 +163,7 @@ export class SiteSwitchover {
     this.#phase = written ? `${kind}d` : before;
   }
 
-  #demotedConfig({ source, target }: Sites): Fields {
+  #demotedConfig({ source, target }: Sites): Tree {
     const host = this.#options.host ?? hostListOf(target);
     if (host === '') throw new CtlError('the address of the target is empty; set --host');
     return { ...configOf(source.view), standby_cluster: sectionOf({ ...this.#options, host }) };
@@ -200,7 +199,7 @@ async function promote(sessions: Sessions, { source, target }: Sites): Promise<b
 }
 
 /** @returns false if the configuration has changed since it was observed */
-async function replaceConfig({ store }: Session, { view }: Site, values: Fields): Promise<boolean> {
+async function replaceConfig({ store }: Session, { view }: Site, values: Tree): Promise<boolean> {
   return (
     view.config.kind === 'valid' &&
     (await store.replaceConfig(values, view.config.modRevision, commandAuthor('switchover-site')))

@@ -1,15 +1,12 @@
 /** The arguments and options of `tenurectl token`. */
-import { type Command, Option } from 'commander';
-import type { Session } from '../../procedures/session.ts';
-import { type Format, formatOption } from '../formats.ts';
 
-interface Commands {
-  on(cluster: string | undefined, work: (session: Session) => Promise<unknown>): Promise<void>;
-}
+import { type Command, Option } from 'commander';
+import { type Format, formatOption } from '../formats.ts';
+import { afterCluster, type OnCluster } from '../inputs.ts';
 
 const load = () => import('./commands.ts');
 
-export function addTokens(program: Command, commands: Commands): void {
+export function addTokens(program: Command, commands: OnCluster): void {
   const token = program.command('token').description('manage the tokens of the REST API');
   const named = (name: string, description: string): Command =>
     token
@@ -17,24 +14,16 @@ export function addTokens(program: Command, commands: Commands): void {
       .description(description)
       .usage('[options] [cluster] <name>')
       .argument('<name...>');
-  const onToken = (
-    words: readonly string[],
-    command: Command,
-    work: (session: Session, name: string) => Promise<void>,
-  ): Promise<void> => {
-    if (words.length > 2) command.error('error: expected [cluster] <name>');
-    const [name = '', cluster] = words.toReversed();
-    return commands.on(cluster, (session) => work(session, name));
-  };
   named('create', 'create a token and print it, once')
     .addOption(
       new Option('--role <role>', 'what the token may do')
         .choices(['viewer', 'operator', 'admin'])
         .makeOptionMandatory(),
     )
-    .action((words: string[], { role }: { role: string }, command: Command) =>
-      onToken(words, command, async (session, name) => (await load()).create(session, name, role)),
-    );
+    .action((words: string[], { role }: { role: string }, command: Command) => {
+      const [name, cluster] = afterCluster(words, command, 'name');
+      return commands.on(cluster, async (session) => (await load()).create(session, name, role));
+    });
   token
     .command('list')
     .description('list the tokens, without their secrets')
@@ -44,7 +33,9 @@ export function addTokens(program: Command, commands: Commands): void {
       commands.on(cluster, async (session) => (await load()).list(session, format)),
     );
   named('revoke', 'revoke a token, and check that no member still accepts it').action(
-    (words: string[], _options: object, command: Command) =>
-      onToken(words, command, async (session, name) => (await load()).revoke(session, name)),
+    (words: string[], _options: object, command: Command) => {
+      const [name, cluster] = afterCluster(words, command, 'name');
+      return commands.on(cluster, async (session) => (await load()).revoke(session, name));
+    },
   );
 }

@@ -1,7 +1,9 @@
 /** Starts the job that a decision names, checking the lease again before it creates a primary. */
+
 import type { Clock } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import type { Log } from '../../base/log/log.ts';
+import type { ProcessIdentity } from '../../base/proc.ts';
 import { DEFAULT_STALL_MS } from '../../base/progress.ts';
 import { requestedFailover } from '../../core/election/requested-candidate.ts';
 import { successors, switchoverPreference } from '../../core/election/successors.ts';
@@ -23,7 +25,6 @@ import {
   NotBegun,
   type Postgres,
   PostgresError,
-  type ProcessId,
   type Progress,
   StillStarting,
   type Timeouts,
@@ -261,7 +262,7 @@ export class JobStarter {
       const record = nodeState.promoting(claim, postmasterOf(observation), recordMs);
       const recorded = Promise.all([record, fence.readyToLead()]);
       recorded.catch(() => undefined);
-      const permission = async (server: ProcessId): Promise<void> => {
+      const permission = async (server: ProcessIdentity): Promise<void> => {
         await recorded;
         // PostgreSQL may have been restarted during pre_promote, so record the postmaster that is really asked
         // (S1).

@@ -1,9 +1,8 @@
 /** Recognizes the former daemon's file of an adopted member, also after the adoption is finished. */
 import { isIP } from 'node:net';
 import { orElse } from '../../base/errors.ts';
-import { valueAt } from '../../base/objects.ts';
+import { type Tree, valueAt } from '../../base/objects.ts';
 import { readSource } from '../../config/input/read.ts';
-import type { Tree } from '../../config/merge.ts';
 import { parseAddress } from '../../config/schema/address.ts';
 import type { Layout } from '../layout.ts';
 import { findMachine } from '../settings.ts';

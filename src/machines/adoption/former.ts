@@ -1,16 +1,17 @@
 /** Reads the former daemon's configuration, and talks to its REST API, its store and its PostgreSQL. */
+
 import { join, resolve } from 'node:path';
 import * as z from 'zod';
 import { clock } from '../../base/clock.ts';
 import { readIfThere } from '../../base/files.ts';
 import { decodeJson } from '../../base/json-file.ts';
+import type { Tree } from '../../base/objects.ts';
 import { apiUrl, peerCredentials } from '../../config/component-options.ts';
 import type { Config } from '../../config/config.ts';
 import { readDynamic } from '../../config/dynamic.ts';
 import { readSource } from '../../config/input/read.ts';
 import { parseYaml } from '../../config/input/yaml.ts';
 import { type Loaded, loadTree } from '../../config/load.ts';
-import type { Tree } from '../../config/merge.ts';
 import { isWildcard } from '../../config/schema/address.ts';
 import { peerTls } from '../../config/tls.ts';
 import { type Answer, HttpMemberApi } from '../../peers/member-api.ts';

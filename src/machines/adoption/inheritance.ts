@@ -1,7 +1,6 @@
 /** What a new machine of an adopted cluster takes from the others' files, so that it serves the same clients. Pure. */
 import { isDeepStrictEqual } from 'node:util';
-import { isObject, valueAt } from '../../base/objects.ts';
-import type { Tree } from '../../config/merge.ts';
+import { isObject, type Tree, valueAt } from '../../base/objects.ts';
 import { isWildcard, listenAddress, parseAddress } from '../../config/schema/address.ts';
 import { pathOf } from '../../config/shared-keys.ts';
 import { hostPort } from '../layout.ts';

@@ -1,8 +1,8 @@
 /** main.yml, the daemon's configuration. */
 
 import { join } from 'node:path';
+import type { Tree } from '../../base/objects.ts';
 import { serviceCommand } from '../../base/system-commands.ts';
-import type { Tree } from '../../config/merge.ts';
 import { holdsSecret } from '../../config/shared-keys.ts';
 import { initialAccess } from '../client-networks.ts';
 import { namespaceOf } from '../cluster.ts';
@@ -52,7 +52,7 @@ export interface Adopted {
   readonly configDir: string | undefined;
   readonly sockets: string;
   /** Every standby gets them: from the dynamic configuration or, if they hold a secret, when it joins. */
-  readonly parameters: Readonly<Record<string, unknown>>;
+  readonly parameters: Tree;
 }
 
 export function dataDirOf({

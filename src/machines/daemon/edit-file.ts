@@ -1,13 +1,14 @@
 /** Takes keys out of a machine's main.yml for `migrate-config`. */
+
 import { readFile } from 'node:fs/promises';
 import { type Document, isMap, isNode, parseDocument, visit } from 'yaml';
 import { optionFiles } from '../../backup/pgbackrest.ts';
 import { clock } from '../../base/clock.ts';
 import { writeAtomically } from '../../base/files.ts';
+import type { Tree } from '../../base/objects.ts';
 import { withClusterBackup } from '../../config/cluster-backup.ts';
 import { effectiveSettings } from '../../config/effective.ts';
 import { loadConfig } from '../../config/load.ts';
-import type { Tree } from '../../config/merge.ts';
 import { changedKeys, leavesOf, parameterOf, pathOf } from '../../config/shared-keys.ts';
 import type { Layout } from '../layout.ts';
 import { POSTGRESQL_COMMENT } from './config.ts';

@@ -1,11 +1,12 @@
 /** What a joining machine takes from the other machines' files, because the cluster does not hold it. */
+
 import { mkdir } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { parseDocument } from 'yaml';
 import * as z from 'zod';
 import { removeIfThere, writeAtomically } from '../../base/files.ts';
 import { readJson } from '../../base/json-file.ts';
-import type { Tree } from '../../config/merge.ts';
+import type { Tree } from '../../base/objects.ts';
 import { pathOf } from '../../config/shared-keys.ts';
 import { adoptedInheritance } from '../adoption/inheritance.ts';
 import type { Snapshot } from '../cluster.ts';

@@ -5,8 +5,7 @@
  * same value. So no member's settings change, and the plan can be made anew after any step.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { valueAt } from '../../base/objects.ts';
-import type { Tree } from '../../config/merge.ts';
+import { type Tree, valueAt } from '../../base/objects.ts';
 import { holdsSecret, withKey } from '../../config/shared-keys.ts';
 import type { Secrets } from '../secrets/secrets.ts';
 import {

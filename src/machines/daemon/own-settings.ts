@@ -1,10 +1,11 @@
 /** What a machine's main.yml sets that the cluster could hold instead. */
+
 import { readFile } from 'node:fs/promises';
 import { isDeepStrictEqual } from 'node:util';
 import * as z from 'zod';
+import type { Tree } from '../../base/objects.ts';
 import { sharedBackup } from '../../config/cluster-backup.ts';
 import { type Loaded, loadConfig } from '../../config/load.ts';
-import type { Tree } from '../../config/merge.ts';
 import { FILE_OPTION, STORED_OPTION } from '../../config/schema/backup.ts';
 import {
   leavesOf,

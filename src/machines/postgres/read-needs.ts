@@ -1,11 +1,11 @@
 /** Collects what a joining machine must have, from /config and from PostgreSQL. */
+
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { clock, within } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
-import { isObject, valueAt } from '../../base/objects.ts';
+import { type Tree, treeAt } from '../../base/objects.ts';
 import { readBackupSection, sharedBackup } from '../../config/cluster-backup.ts';
-import type { Tree } from '../../config/merge.ts';
 import {
   type Collations,
   type CollationVersions,
@@ -25,11 +25,6 @@ const STALL_MS = 10_000;
 const ANSWER_MS = 3000;
 const TABLESPACES =
   'SELECT spcname, pg_catalog.pg_tablespace_location(oid), oid FROM pg_catalog.pg_tablespace';
-
-const treeAt = (tree: unknown, ...path: string[]): Tree => {
-  const value = valueAt(tree, path);
-  return isObject(value) ? value : {};
-};
 
 export async function readNeeds(
   machine: Machine,

@@ -1,7 +1,6 @@
 /** The keys of `/config` that link a site to the other one: `standby_cluster`, the site's slot and the drill. Pure. */
-import { isObject } from '../../base/objects.ts';
+import { isObject, type Tree } from '../../base/objects.ts';
 import { withLeaf } from '../../config/leaves.ts';
-import type { Tree } from '../../config/merge.ts';
 import { SITE_SLOT } from '../../core/model/names.ts';
 import { isDrill, SLOT_KEYS } from '../../core/model/settings.ts';
 import { hostPort } from '../layout.ts';

@@ -1,7 +1,8 @@
 /** Writes the transitions of roles.ts, and other changes of the link, to etcd. */
+
 import { isDeepStrictEqual } from 'node:util';
 import { clock } from '../../base/clock.ts';
-import type { Tree } from '../../config/merge.ts';
+import type { Tree } from '../../base/objects.ts';
 import { machinesKey } from '../../store/codec/machine-keys.ts';
 import { type Cluster, keysOfMachine, type Snapshot } from '../cluster.ts';
 import type { Site } from './record.ts';

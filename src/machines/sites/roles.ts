@@ -2,8 +2,7 @@
  * A site's role, and the table of all transitions between roles. Pure. tenure-machine and the commands change a role
  * only through this table, and test/machines/sites/roles.test.ts explores it for rules L1 to L5.
  */
-import { isObject } from '../../base/objects.ts';
-import type { Tree } from '../../config/merge.ts';
+import { isObject, type Tree } from '../../base/objects.ts';
 import { asksForStandbyCluster, isDrill } from '../../core/model/settings.ts';
 import { isFollowing, STOPPED_SECTION, withDrill } from './link-keys.ts';
 import type { Site } from './record.ts';

@@ -1,8 +1,9 @@
 /** The settings that two sites share, and how one site takes over the other's changes. Pure. */
+
 import { restoredDynamic } from '../../backup/source-settings.ts';
+import type { Tree } from '../../base/objects.ts';
 import { sharedBackup, withSharedBackup } from '../../config/cluster-backup.ts';
 import { valuesByPath, withLeaf } from '../../config/leaves.ts';
-import type { Tree } from '../../config/merge.ts';
 import { sha256 } from '../registry.ts';
 import { withDrill } from './link-keys.ts';
 import type { Site } from './record.ts';

@@ -22,6 +22,12 @@ export function settingLine(name: string, value: string): string {
   return `${name} = ${quoteSetting(value)}`;
 }
 
+/** The unquoted values of a file's settings. Of several lines for one name, the last counts. */
+export function settingsIn(text: string): Record<string, string> {
+  const settings = text.split('\n').flatMap((line) => parseSettingLine(line) ?? []);
+  return Object.fromEntries(settings.map(({ name, value }) => [name, unquoteSetting(value)]));
+}
+
 /** Name and raw value of a line, comment cut off; null for comments, includes and blank lines. */
 export function parseSettingLine(line: string): { name: string; value: string } | null {
   const match =

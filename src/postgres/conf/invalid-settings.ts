@@ -1,8 +1,11 @@
 /** Finds the settings that PostgreSQL rejects, by dry runs of `postgres -C`. */
+
 import { rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import type { Clock } from '../../base/clock.ts';
 import { failureOf, run } from '../exec/run.ts';
 import { PostgresError } from '../postgres.ts';
+import { settingLine } from './conftext.ts';
 
 const DRY_RUN_MS = 5000;
 /** Limit on dry runs, each of which finds one invalid setting. */
@@ -55,6 +58,24 @@ export async function findRejectedSettings(
     await rm(dry.path, { force: true });
   }
   return rejected;
+}
+
+/** Like {@link findRejectedSettings}, for a file of only these settings in the empty directory `dataDir`. */
+export function rejectedAmong(
+  settings: readonly { readonly name: string; readonly value: string }[],
+  clock: Clock,
+  postgres: string,
+  dataDir: string,
+): Promise<ReadonlyMap<string, string>> {
+  return findRejectedSettings(
+    { clock, postgres, dataDir, path: join(dataDir, 'postgresql.conf') },
+    (left) =>
+      settings
+        .filter(({ name }) => !left.has(name.toLowerCase()))
+        .map(({ name, value }) => `${settingLine(name, value)}\n`)
+        .join(''),
+    new Set(settings.map(({ name }) => name.toLowerCase())),
+  );
 }
 
 /** The first setting that an error message names, or null if none does. */

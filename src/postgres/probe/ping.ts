@@ -1,7 +1,8 @@
 /** Checks that the postmaster accepts connections, which an already open session cannot show. */
+
 import { createConnection, isIP } from 'node:net';
 import type { Clock } from '../../base/clock.ts';
-import type { LocalTarget } from '../sql/connect.ts';
+import type { Address } from '../../base/net/accepts.ts';
 
 /** A GSSENCRequest: length 8, code 80877104. It is answered before authentication, and is not logged. */
 const ENCRYPTION_REQUEST = Buffer.from([0, 0, 0, 8, 4, 210, 22, 48]);
@@ -21,7 +22,7 @@ const CHECK_MS = 100;
  * backend may spend seconds on a reverse lookup before it reads anything.
  */
 export function ping(
-  { host, port }: LocalTarget,
+  { host, port }: Address,
   clock: Clock,
   timeoutMs: number,
   accepted: () => boolean = () => false,

@@ -4,18 +4,13 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { TimeoutError, within } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
-import { signalProcess } from '../../base/proc.ts';
+import { type ProcessIdentity, signalProcess } from '../../base/proc.ts';
 import { type ProgressMark, ProgressWatch } from '../../base/progress.ts';
 import { parseLsn } from '../../core/model/lsn.ts';
 import { killIfRestoreHangs } from '../archive/hung-restore.ts';
 import { CHANGE_MS } from '../conf/queue.ts';
 import { type Parts, toolFor } from '../parts.ts';
-import {
-  type Postgres,
-  PostgresError,
-  type ProcessId,
-  type PromotionOptions,
-} from '../postgres.ts';
+import { type Postgres, PostgresError, type PromotionOptions } from '../postgres.ts';
 import { namingFullDisk } from '../probe/full-disk.ts';
 import { terminateConflicts } from '../replication/conflicts.ts';
 import { skipLostWal } from '../replication/logical-promotion.ts';
@@ -76,7 +71,7 @@ type TimelineNow = (replayed: number | null) => Promise<number | null>;
 
 /** The server that was asked to promote, and when that was permitted. */
 interface PromotionRequest {
-  readonly server: ProcessId;
+  readonly server: ProcessIdentity;
   readonly at: number;
   readonly reserved: number | null;
 }

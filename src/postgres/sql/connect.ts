@@ -1,8 +1,10 @@
 /** Builds the `pg` client configurations for the local server and for other servers. */
+
 import { readFile, realpath } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import type { Client } from 'pg';
 import { readIfThere } from '../../base/files.ts';
+import type { Address } from '../../base/net/accepts.ts';
 import { type Credentials, type Listen, localAddress, type Places } from '../options.ts';
 import { PostgresError } from '../postgres.ts';
 import { tlsAttempts, tlsNamesOf } from './encryption.ts';
@@ -16,11 +18,6 @@ export const ANY_SESSION =
   '-c default_transaction_isolation=read\\ committed -c jit=off -c enable_indexscan=on';
 const SESSION_SETTINGS = `${ANY_SESSION} -c statement_timeout=2000 -c search_path=pg_catalog -c synchronous_commit=local`;
 
-export interface LocalTarget {
-  readonly host: string;
-  readonly port: number;
-}
-
 /**
  * Returns the local server's TCP address, or its socket directory if that is requested or it has no TCP address.
  * @param configured unix_socket_directories, if it is set
@@ -30,7 +27,7 @@ export async function localTarget(
   listen: Listen,
   useUnixSocket: boolean,
   configured: string | undefined,
-): Promise<LocalTarget> {
+): Promise<Address> {
   const address = localAddress(listen);
   if (!useUnixSocket && address !== null) return { host: address, port: listen.port };
   // A running server records its first socket directory in postmaster.pid.
@@ -45,7 +42,7 @@ export async function localTarget(
 
 /** @param own set for the local server, whose certificate may carry other names and whose default sslmode is allow */
 export function clientConfig(
-  target: LocalTarget,
+  target: Address,
   user: Credentials,
   database: string,
   own: { readonly connectAddress: string } | null = null,

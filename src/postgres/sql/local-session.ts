@@ -1,16 +1,11 @@
 /** Connections to the local server: the persistent session, and separate ones for work that would block or alter it. */
 
 import { type Client, escapeLiteral } from 'pg';
+import type { Address } from '../../base/net/accepts.ts';
 import type { LocalPostgresOptions } from '../options.ts';
 import { databaseOf, type Parts, timeoutsOf } from '../parts.ts';
 import { isFrozen } from '../probe/liveness.ts';
-import {
-  ANY_SESSION,
-  clientConfig,
-  initLocalSession,
-  type LocalTarget,
-  localTarget,
-} from './connect.ts';
+import { ANY_SESSION, clientConfig, initLocalSession, localTarget } from './connect.ts';
 import { FALLBACK_DATABASE, isLoginRejected, lacksDatabase, Session, sqlState } from './session.ts';
 
 /** The HA loop uses the persistent session, so its queries wait only this long for a login, ms. */
@@ -25,7 +20,7 @@ export type LocalSessionParts = Pick<
 };
 
 /** Returns the local server's current address. */
-export async function presentTarget(parts: Omit<LocalSessionParts, 'clock'>): Promise<LocalTarget> {
+export async function presentTarget(parts: Omit<LocalSessionParts, 'clock'>): Promise<Address> {
   const { options, places, listen, configuration, postmaster } = parts;
   const configured = configuration.settings.parameters.unix_socket_directories;
   const present = { ...listen, port: postmaster.port ?? listen.port };

@@ -88,12 +88,10 @@ export function recoveryTimeline(control: ControlFile): number {
 }
 
 /** What changes while a server shuts down; the layout is the same from PostgreSQL 13 to 19. */
-export interface ControlHeader {
-  readonly systemIdentifier: string;
-  readonly state: ControlState;
-  readonly checkpointLsn: number;
-  readonly timeline: number;
-}
+export type ControlHeader = Pick<
+  ControlData,
+  'systemIdentifier' | 'state' | 'checkpointLsn' | 'timeline'
+>;
 
 /**
  * Reads the first bytes of pg_control, cheaply enough to poll every few ms (F4). The checksum is not verified, and

@@ -1,7 +1,7 @@
 /** Encodes and decodes `members/<name>`, which other daemons and tools read. Unknown fields are ignored. */
 
 import { orElse } from '../../base/errors.ts';
-import { isObject } from '../../base/objects.ts';
+import { isObject, type Tree } from '../../base/objects.ts';
 import { FLAGS_FOR_OLDEST_PEER, releaseRefusal } from '../../base/version.ts';
 import { archiveReportOf } from '../../core/model/archive.ts';
 import { binariesOf } from '../../core/model/binaries.ts';
@@ -24,14 +24,12 @@ import type { Report } from './problems.ts';
 /** The member record, plus fields that only external readers of the key use. */
 export type PublishedMember = MemberRecord & {
   /** Such as `proxy_url`, `scheduled_restart`; `tenure` is merged into our own object. */
-  readonly extra?: Readonly<Record<string, unknown>>;
+  readonly extra?: Tree;
 };
-
-type Fields = Readonly<Record<string, unknown>>;
 
 /** Writes the fields in Patroni's order, followed by the `tenure` object. */
 export function encodeMember(record: PublishedMember): string {
-  const fields: Fields = {
+  const fields: Tree = {
     conn_url: record.connUrl ?? undefined,
     api_url: record.apiUrl ?? undefined,
     state: record.state,
@@ -56,7 +54,7 @@ export function encodeMember(record: PublishedMember): string {
   return compactJson({ ...fields, ...Object.fromEntries(more), tenure });
 }
 
-function encodeTenure({ tenure, archive }: MemberRecord, extra: unknown): Fields | undefined {
+function encodeTenure({ tenure, archive }: MemberRecord, extra: unknown): Tree | undefined {
   if (tenure === null) return undefined;
   return {
     version: tenure.version,
@@ -96,7 +94,7 @@ export function decodeMember(text: string, report: Report): MemberRecord {
   return decodeFields({}, report);
 }
 
-function decodeFields(fields: Fields, report: Report): MemberRecord {
+function decodeFields(fields: Tree, report: Report): MemberRecord {
   const text = (name: string): string | null => {
     const value = fields[name];
     if (typeof value === 'string') return value;
@@ -137,7 +135,7 @@ function decodeFields(fields: Fields, report: Report): MemberRecord {
   };
 }
 
-function object(value: unknown): Fields | null {
+function object(value: unknown): Tree | null {
   return isObject(value) && Object.keys(value).length > 0 ? value : null;
 }
 
@@ -191,7 +189,7 @@ function decodeTenure(value: unknown): TenureRecord | null {
   };
 }
 
-function decodeDegradations(value: Fields): DegradationReport {
+function decodeDegradations(value: Tree): DegradationReport {
   const degradation = DEGRADATIONS.find((one) => one === value.degradation);
   const gaveWay = REASONS_TO_GIVE_WAY.find((one) => one === value.gave_way);
   const flapping = names(value.flapping);

@@ -1,8 +1,9 @@
 /** What `adopt --finish` and `--rollback` check when they act. */
+
 import { afterEach, expect, it, vi } from 'vitest';
 import { clock } from '../../../src/base/clock.ts';
+import type { Tree } from '../../../src/base/objects.ts';
 import { loadTree } from '../../../src/config/load.ts';
-import type { Tree } from '../../../src/config/merge.ts';
 import { type Context, carryOut } from '../../../src/ctl/machines/adopt/actions.ts';
 import { confirmFinish } from '../../../src/ctl/machines/adopt/command.ts';
 import type { Facts } from '../../../src/ctl/machines/adopt/next-step.ts';

@@ -1,11 +1,13 @@
 /** What an adoption makes of a Patroni configuration, and what it refuses. */
+
 import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { parse } from 'yaml';
+import type { Tree } from '../../../src/base/objects.ts';
 import { loadConfig } from '../../../src/config/load.ts';
-import { overlay, type Tree } from '../../../src/config/merge.ts';
+import { overlay } from '../../../src/config/merge.ts';
 import { clusterObstacles, machineObstacles } from '../../../src/ctl/machines/adopt/obstacles.ts';
 import { reportText } from '../../../src/ctl/machines/adopt/plan-text.ts';
 import {

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import type { Tree } from '../../../src/config/merge.ts';
+import type { Tree } from '../../../src/base/objects.ts';
 import { lostServerWarnings } from '../../../src/ctl/config/adoption-warnings.ts';
 
 it.each<[Tree, Tree, RegExp]>([

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import type { Tree } from '../../../src/config/merge.ts';
+import type { Tree } from '../../../src/base/objects.ts';
 import { needsIdleArchive } from '../../../src/ctl/machines/adopt/way-back.ts';
 
 it('discards WAL after a rollback only if Tenure alone has turned the archive on', () => {

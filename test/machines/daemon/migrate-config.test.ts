@@ -1,11 +1,12 @@
 /** `migrate-config` and a joining machine's inheritance, on real files without servers. */
+
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
+import type { Tree } from '../../../src/base/objects.ts';
 import { withClusterBackup } from '../../../src/config/cluster-backup.ts';
 import { effectiveSettings, loadConfig } from '../../../src/config/index.ts';
-import type { Tree } from '../../../src/config/merge.ts';
 import { type Facts, nextStep } from '../../../src/ctl/machines/migrate-config/next-step.ts';
 import { migrationLines } from '../../../src/ctl/machines/migrate-config/plan-text.ts';
 import { editOwnFile } from '../../../src/machines/daemon/edit-file.ts';

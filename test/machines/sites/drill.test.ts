@@ -1,10 +1,11 @@
 /** What a drill, and the end of the link, mean for the repository. */
+
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import type { Tree } from '../../../src/base/objects.ts';
 import { withClusterBackup } from '../../../src/config/cluster-backup.ts';
 import { effectiveSettings } from '../../../src/config/effective.ts';
 import { loadConfig } from '../../../src/config/index.ts';
-import type { Tree } from '../../../src/config/merge.ts';
 import { demotionFaults } from '../../../src/core/standby-cluster/section.ts';
 import { siteRoleWarnings } from '../../../src/ctl/sites/edit-warnings.ts';
 import { removalLines } from '../../../src/ctl/sites/remove.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Tree } from '../../../src/config/merge.ts';
+import type { Tree } from '../../../src/base/objects.ts';
 import {
   changeSincePlan,
   furtherWal,

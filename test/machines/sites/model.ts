@@ -2,7 +2,7 @@
  * Two sites as a small state machine around the real table of roles, and a search of all its interleavings. A crash of
  * tenure-machine or a daemon needs no event of its own, because the search also tries every order that delays them.
  */
-import type { Tree } from '../../../src/config/merge.ts';
+import type { Tree } from '../../../src/base/objects.ts';
 import { asksForStandbyCluster, isDrill } from '../../../src/core/model/settings.ts';
 import { siteTimeline } from '../../../src/core/standby-cluster/promotion.ts';
 import { isFollowing, STOPPED_SECTION, withDrill } from '../../../src/machines/sites/link-keys.ts';

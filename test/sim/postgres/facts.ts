@@ -1,5 +1,6 @@
 /** What a look at the simulated server and its disk shows. */
 
+import type { ProcessIdentity } from '../../../src/base/proc.ts';
 import type {
   ControlFile,
   DataDirectory,
@@ -9,7 +10,6 @@ import type {
   WalSenderFacts,
 } from '../../../src/core/model/model.ts';
 import { slotName } from '../../../src/core/model/names.ts';
-import type { ProcessId } from '../../../src/postgres/postgres.ts';
 import type { Machine } from '../world.ts';
 import { abandoned } from './disk.ts';
 import { slotFacts } from './recycling.ts';
@@ -166,6 +166,6 @@ function walEnd({ server, disk }: Machine, wanted: boolean): PostgresFacts['walE
 }
 
 /** Its postmaster, as the agent knows it. */
-export function processOf({ generation }: Machine['server']): ProcessId {
+export function processOf({ generation }: Machine['server']): ProcessIdentity {
   return { pid: 100 + generation, startTicks: generation };
 }

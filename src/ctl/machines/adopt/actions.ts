@@ -1,9 +1,11 @@
 /** Carries out the steps of next-step.ts. */
+
 import * as z from 'zod';
 import { clock } from '../../../base/clock.ts';
+import type { Tree } from '../../../base/objects.ts';
 import { pollUntil } from '../../../base/wait.ts';
 import { loadClient } from '../../../config/client.ts';
-import { overlay, type Tree } from '../../../config/merge.ts';
+import { overlay } from '../../../config/merge.ts';
 import { isSynchronous } from '../../../core/sync/eligibility.ts';
 import type { FormerDaemon } from '../../../machines/adoption/former.ts';
 import type { Adoption, Phase } from '../../../machines/adoption/record.ts';

@@ -1,10 +1,10 @@
 /** The report before an adoption, and the text after it. Pure. */
 
+import type { Tree } from '../../../base/objects.ts';
 import { sudo } from '../../../base/system-commands.ts';
 import { apiUrl } from '../../../config/component-options.ts';
 import { readDynamic } from '../../../config/dynamic.ts';
 import { dynamicWarnings } from '../../../config/dynamic-validation.ts';
-import type { Tree } from '../../../config/merge.ts';
 import { hostPort } from '../../../core/model/address.ts';
 import { slotName } from '../../../core/model/names.ts';
 import type { Former } from '../../../machines/adoption/files.ts';

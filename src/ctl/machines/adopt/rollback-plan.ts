@@ -1,7 +1,8 @@
 /** The plan of a rollback: what has changed under Tenure, and what the former daemon could not go on with. */
+
 import { messageOf } from '../../../base/errors.ts';
+import type { Tree } from '../../../base/objects.ts';
 import { sharedBackup } from '../../../config/cluster-backup.ts';
-import type { Tree } from '../../../config/merge.ts';
 import { changedKeys, leavesOf } from '../../../config/shared-keys.ts';
 import { asksForStandbyCluster } from '../../../core/model/settings.ts';
 import type { Snapshot } from '../../../machines/cluster.ts';

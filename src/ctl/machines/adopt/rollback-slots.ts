@@ -1,7 +1,7 @@
 /** The primary's replication slots that would not survive a rollback. */
+import type { Tree } from '../../../base/objects.ts';
 import type { Config } from '../../../config/config.ts';
 import { effectiveSettings } from '../../../config/effective.ts';
-import type { Tree } from '../../../config/merge.ts';
 import { slotName } from '../../../core/model/names.ts';
 import { isIgnored, isRemoved } from '../../../core/slots/ownership.ts';
 import type { Snapshot } from '../../../machines/cluster.ts';

@@ -1,8 +1,7 @@
 /** Makes Tenure's settings from those of the former daemon. Pure. */
 import { isDeepStrictEqual } from 'node:util';
-import { isObject, valueAt } from '../../../base/objects.ts';
+import { isObject, type Tree, valueAt } from '../../../base/objects.ts';
 import { LEFT_OUT } from '../../../config/generate.ts';
-import type { Tree } from '../../../config/merge.ts';
 import { readOnlyApiSchema } from '../../../config/schema/network.ts';
 import { holdsSecret, sharedPostgresqlKeys } from '../../../config/shared-keys.ts';
 import type { Rules } from '../../../machines/adoption/former.ts';

@@ -3,9 +3,8 @@ import { lookup } from 'node:dns/promises';
 import { readFile, readlink } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { messageOf, orElse } from '../../../base/errors.ts';
-import { isObject, valueAt } from '../../../base/objects.ts';
+import { isObject, type Tree, valueAt } from '../../../base/objects.ts';
 import { readSource } from '../../../config/input/read.ts';
-import type { Tree } from '../../../config/merge.ts';
 import type { Former } from '../../../machines/adoption/files.ts';
 import {
   type FormerCluster,

@@ -1,5 +1,5 @@
 /** What the machines say about a rollback, and what it does about an archive that Tenure has turned on. */
-import type { Tree } from '../../../config/merge.ts';
+import type { Tree } from '../../../base/objects.ts';
 import type { Known } from '../../../core/model/known.ts';
 import { setsUpArchive, WAY_BACK, type WayBack } from '../../../machines/adoption/way-back.ts';
 import type { Snapshot } from '../../../machines/cluster.ts';

@@ -1,6 +1,7 @@
 /** The order of `migrate-config`: the secrets, then `/config`, then one file after the other. Pure. */
+
 import { isDeepStrictEqual } from 'node:util';
-import type { Tree } from '../../../config/merge.ts';
+import type { Tree } from '../../../base/objects.ts';
 import {
   editedKeys,
   type FileEdit,

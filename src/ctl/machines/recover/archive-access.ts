@@ -1,13 +1,14 @@
 /** Opens the WAL archive with the settings that the recovered cluster will have. */
+
 import { mkdir, readFile, rm } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { PgBackRest } from '../../../backup/pgbackrest.ts';
 import { stateSchema } from '../../../backup/state.ts';
 import { exists, readIfThere } from '../../../base/files.ts';
+import type { Tree } from '../../../base/objects.ts';
 import { backupFolder, repositoriesOf } from '../../../config/backup.ts';
 import { sharedBackup } from '../../../config/cluster-backup.ts';
 import { type Config, effectiveSettings, postgresOptions } from '../../../config/index.ts';
-import type { Tree } from '../../../config/merge.ts';
 import { parseJson } from '../../../core/model/input-limits.ts';
 import { lastCommitIn } from '../../../machines/recovery/local-wal.ts';
 import { runInDataDirectory } from '../../../postgres/archive/commands.ts';

@@ -1,5 +1,5 @@
 /** The keys with which the new etcd begins. Pure. */
-import type { Tree } from '../../../config/merge.ts';
+import type { Tree } from '../../../base/objects.ts';
 import { recordedTimeline } from '../../../core/timeline/reservations.ts';
 import { NAMESPACE } from '../../../machines/cluster.ts';
 import { replaceAddresses } from '../../../machines/recovery/addresses.ts';

@@ -13,6 +13,7 @@ import {
 import { liveMember, whyUnready } from '../../../procedures/members.ts';
 import type { Step } from '../../../procedures/procedure.ts';
 import { otherSiteNotes } from '../../sites/other-site.ts';
+import { abandon, wait } from '../record-steps.ts';
 import type { Facts } from '../upgrade/facts.ts';
 import { backupLine, waitForBackup, waitForClone, waitForJob } from '../upgrade/waits.ts';
 import type { InPlaceOptions } from './arguments.ts';
@@ -25,12 +26,6 @@ export interface Write {
 
 export type RestoreStep = Step<null, Write>;
 
-const wait = (why: string, advance: string | number = 0): RestoreStep => ({
-  kind: 'wait',
-  why,
-  advance,
-});
-const abandon = (why: string): RestoreStep => ({ kind: 'stop', why, abandoned: true });
 const SUPERSEDED = abandon('another command has changed or cancelled the restore');
 
 function write({ view: { restore } }: Facts, why: string, change: RestoreRecord): RestoreStep {

@@ -1,12 +1,9 @@
 /** The arguments and options of `tenurectl upgrade`. */
+
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import type { Session } from '../../../procedures/session.ts';
+import type { OnCluster } from '../../inputs.ts';
 import { withProcedureOptions } from '../arguments.ts';
 import type { UpgradeOptions } from './command.ts';
-
-interface Commands {
-  on(cluster: string | undefined, work: (session: Session) => Promise<unknown>): Promise<void>;
-}
 
 function majorVersion(text: string): number {
   if (/^[1-9]\d$/.test(text)) return Number(text);
@@ -18,7 +15,7 @@ function absolutePath(text: string): string {
   throw new InvalidArgumentError('Expected an absolute path.');
 }
 
-export function addUpgrade(program: Command, commands: Commands): void {
+export function addUpgrade(program: Command, commands: OnCluster): void {
   const upgrading = ['to', 'binDir', 'abandonLogicalSlots'];
   const command = program
     .command('upgrade')

@@ -13,6 +13,7 @@ import {
 import { liveMember, whyUnready } from '../../../procedures/members.ts';
 import type { Step } from '../../../procedures/procedure.ts';
 import { otherSiteNotes } from '../../sites/other-site.ts';
+import { abandon, wait } from '../record-steps.ts';
 import type { Facts } from './facts.ts';
 import { isReversible } from './plan.ts';
 import { backupLine, waitForBackup, waitForClone, waitForJob } from './waits.ts';
@@ -31,13 +32,6 @@ export interface Write {
 }
 
 type UpgradeStep = Step<State, Write>;
-
-const wait = (why: string, advance: string | number = 0): UpgradeStep => ({
-  kind: 'wait',
-  why,
-  advance,
-});
-const abandon = (why: string): UpgradeStep => ({ kind: 'stop', why, abandoned: true });
 
 /** Whether the record shows that the goal has been requested. */
 export function isRequested(goal: Goal, upgrade: Upgrade | undefined): upgrade is Upgrade {

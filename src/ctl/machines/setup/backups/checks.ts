@@ -6,10 +6,10 @@ import {
   programProblem,
 } from '../../../../backup/access-check.ts';
 import { clock } from '../../../../base/clock.ts';
+import type { Tree } from '../../../../base/objects.ts';
 import { listenerAdvice } from '../../../../base/system-commands.ts';
 import { cachedDynamic, withClusterBackup } from '../../../../config/cluster-backup.ts';
 import { loadConfig } from '../../../../config/load.ts';
-import type { Tree } from '../../../../config/merge.ts';
 import { shell } from '../../../../health/remedies.ts';
 import { hostPort } from '../../../../machines/layout.ts';
 import type { Machine } from '../../../../machines/settings.ts';

@@ -12,9 +12,9 @@ import type { Task } from '../../../../backup/task.ts';
 import { clock } from '../../../../base/clock.ts';
 import { messageOf } from '../../../../base/errors.ts';
 import { temporaryFolder } from '../../../../base/files.ts';
+import type { Tree } from '../../../../base/objects.ts';
 import type { Config } from '../../../../config/config.ts';
 import { loadTree } from '../../../../config/load.ts';
-import type { Tree } from '../../../../config/merge.ts';
 import { backupSchema, parseBucket, STANZA_NAME } from '../../../../config/schema/backup.ts';
 import { secretFaults } from '../../../../config/secret-faults.ts';
 

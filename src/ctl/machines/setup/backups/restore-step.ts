@@ -12,12 +12,12 @@ import {
   removeIfThere,
   syncFile,
 } from '../../../../base/files.ts';
-import { valueAt } from '../../../../base/objects.ts';
+import { type Tree, valueAt } from '../../../../base/objects.ts';
 import { bootId, identify } from '../../../../base/proc.ts';
 import { removeTree } from '../../../../base/remove-tree.ts';
 import type { Config } from '../../../../config/config.ts';
 import { loadTree } from '../../../../config/load.ts';
-import { overlay, type Tree } from '../../../../config/merge.ts';
+import { overlay } from '../../../../config/merge.ts';
 import type { Collations } from '../../../../core/model/collations.ts';
 import { dataDirOf, tenureConfig } from '../../../../machines/daemon/config.ts';
 import { PGBOUNCER_ROLE } from '../../../../machines/pgbouncer/config.ts';

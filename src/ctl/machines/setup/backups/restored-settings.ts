@@ -1,9 +1,10 @@
 /** Turns the settings of any source into the `/config` of a cluster of `init`. */
+
 import { existsSync } from 'node:fs';
 import type { ClusterRecord } from '../../../../backup/cluster-record.ts';
 import type { SourceFiles } from '../../../../backup/detach.ts';
-import { isObject, valueAt } from '../../../../base/objects.ts';
-import { overlay, type Tree } from '../../../../config/merge.ts';
+import { type Tree, treeAt, valueAt } from '../../../../base/objects.ts';
+import { overlay } from '../../../../config/merge.ts';
 import { parseBoolean, parseBytes } from '../../../../config/schema/values.ts';
 import { holdsSecret } from '../../../../config/shared-keys.ts';
 import { SLOT_KEYS } from '../../../../core/model/settings.ts';
@@ -43,11 +44,6 @@ export function fitsMachine(name: string, value: string, memoryBytes: number): b
   return !OF_MACHINE.test(name) && (!isPath || existsSync(value));
 }
 
-const mapAt = (tree: unknown, ...path: string[]): Tree => {
-  const value = valueAt(tree, path);
-  return isObject(value) ? value : {};
-};
-
 export function restoredSettings(
   files: SourceFiles,
   record: ClusterRecord | undefined,
@@ -60,9 +56,12 @@ export function restoredSettings(
     notes.push(
       `Moved from a member's file into the dynamic configuration: ${Object.keys(own).join(', ')}.`,
     );
-  const postgresql = overlay({ use_pg_rewind: true, parameters: own }, mapAt(source, 'postgresql'));
+  const postgresql = overlay(
+    { use_pg_rewind: true, parameters: own },
+    treeAt(source, 'postgresql'),
+  );
   for (const key of PARAMETER_MAPS.filter((one) => one in postgresql)) {
-    const fitting = Object.entries(mapAt(postgresql, key)).filter(([name, value]) => {
+    const fitting = Object.entries(treeAt(postgresql, key)).filter(([name, value]) => {
       const fits = fitsMachine(name.toLowerCase(), String(value), machine.memory_bytes);
       if (!fits)
         notes.push(`Left out, because it does not fit this machine: ${name} in postgresql.${key}.`);
@@ -83,7 +82,7 @@ export function restoredSettings(
     rules[key] = postgresql[key];
     delete postgresql[key];
   }
-  const tenure: Record<string, unknown> = { ...mapAt(source, 'tenure') };
+  const tenure: Record<string, unknown> = { ...treeAt(source, 'tenure') };
   if (isCopy) delete tenure.dns_names;
   for (const [key, value] of Object.entries(machine.access ?? {})) if (value) tenure[key] = value;
   if (machine.cluster.pgbouncer) tenure.pgbouncer = true;
@@ -97,7 +96,7 @@ export function restoredSettings(
 
 /** What only the member's file set, apart from the sizes that `init` derived from the lost machine's memory. */
 function memberParameters({ dynamic, parameters }: SourceFiles, memoryBytes: number): Tree {
-  const shared = PARAMETER_MAPS.flatMap((key) => Object.keys(mapAt(dynamic, 'postgresql', key)));
+  const shared = PARAMETER_MAPS.flatMap((key) => Object.keys(treeAt(dynamic, 'postgresql', key)));
   const cache = parseBytes(parameters.effective_cache_size);
   // The size was rounded down to a megabyte.
   const derived = cache
@@ -165,7 +164,7 @@ export function restoredSection(source: Tree, given: Tree): Tree {
     /^(repository|second|stanza|options|option_files|port|verify_dir|repo1-(type|s3|gcs|azure|sftp|storage|cipher)\b.*|.*-path)$/;
   const portable = (tree: Tree): Tree =>
     Object.fromEntries(Object.entries(tree).filter(([key]) => !ofPlace.test(key)));
-  const options = portable(mapAt(source, 'options'));
+  const options = portable(treeAt(source, 'options'));
   return overlay(
     { ...portable(source), ...(Object.keys(options).length > 0 && { options }) },
     given,

@@ -1,8 +1,9 @@
 /** Reads the settings with which a stopped server last ran. */
+
 import { readFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { exists, readIfThere } from '../../../../base/files.ts';
-import { parseSettingLine, unquoteSetting } from '../../../../postgres/conf/conftext.ts';
+import { settingsIn } from '../../../../postgres/conf/conftext.ts';
 import { readWithIncludes } from '../../../../postgres/conf/included.ts';
 import { type Inventory, rulesIn } from '../../../../postgres/probe/inventory.ts';
 
@@ -38,10 +39,7 @@ export function argumentSettings(text: string): Settings {
 }
 
 async function fileSettings(path: string): Promise<Settings> {
-  const lines = (await readWithIncludes(path))
-    .split('\n')
-    .flatMap((line) => parseSettingLine(line) ?? []);
-  return Object.fromEntries(lines.map(({ name, value }) => [name, unquoteSetting(value)]));
+  return settingsIn(await readWithIncludes(path));
 }
 
 export interface FormerSettings extends Pick<Inventory, 'settings' | 'hba' | 'ident'> {
