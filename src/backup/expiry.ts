@@ -8,7 +8,7 @@ import type { Config } from '../config/config.ts';
 import { type BackupSection, KEEP_ALL } from '../config/schema/backup.ts';
 import { parseBoolean } from '../config/schema/values.ts';
 import { listSegments } from './archive-listing.ts';
-import { ANNOTATIONS, type Backup, readArchivedHistory, requireCatalog } from './catalog.ts';
+import { ANNOTATIONS, type Backup, INFO, readArchivedHistory, requireCatalog } from './catalog.ts';
 import { otherHistory } from './other-history.ts';
 import { optionOf, type PgBackRest, sectionName, sectionOf } from './pgbackrest.ts';
 import { isInHistory, segmentSizeOf } from './restore-window.ts';
@@ -21,8 +21,6 @@ import {
 } from './retention.ts';
 import type { StanzaRecord } from './state.ts';
 import type { Task } from './task.ts';
-
-const INFO = { timeoutMs: 5 * 60_000, keptBytes: 16 * 1024 ** 2 };
 
 const infoSchema = z.tuple([
   z.object({

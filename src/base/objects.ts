@@ -18,6 +18,14 @@ export function stringAt(root: unknown, ...path: string[]): string {
   return typeof value === 'string' ? value : '';
 }
 
+/** Like `Promise.all`, for promises that have names. */
+export async function awaitFields<T extends object>(
+  promises: T,
+): Promise<{ [K in keyof T]: Awaited<T[K]> }> {
+  const entries = Object.entries(promises).map(async ([name, promise]) => [name, await promise]);
+  return Object.fromEntries(await Promise.all(entries));
+}
+
 /** The value at `path`, or undefined if the path does not exist. */
 export function valueAt(root: unknown, path: readonly PropertyKey[]): unknown {
   let value = root;

@@ -6,21 +6,12 @@ import { isObject, type Tree } from '../base/objects.ts';
  * nobody knows stay (appendix B 17).
  */
 export function merge(base: Tree, patch: Tree): Tree {
-  const merged: Record<string, unknown> = { ...base };
+  // A Map, because `__proto__` is a name like any other in JSON.
+  const merged = new Map(Object.entries(base));
   for (const [key, value] of Object.entries(patch)) {
-    const below = Object.hasOwn(merged, key) ? merged[key] : undefined;
-    if (value === null) delete merged[key];
-    else define(merged, key, isObject(value) ? merge(isObject(below) ? below : {}, value) : value);
+    const below = merged.get(key);
+    if (value === null) merged.delete(key);
+    else merged.set(key, isObject(value) ? merge(isObject(below) ? below : {}, value) : value);
   }
-  return merged;
-}
-
-/** `__proto__` is a name like any other in JSON. */
-function define(target: Record<string, unknown>, key: string, value: unknown): void {
-  Object.defineProperty(target, key, {
-    value,
-    enumerable: true,
-    configurable: true,
-    writable: true,
-  });
+  return Object.fromEntries(merged);
 }

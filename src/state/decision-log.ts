@@ -33,10 +33,7 @@ export class DecisionLogFile implements DecisionLog {
   async #write(line: string): Promise<void> {
     await makePrivateFolder(this.#directory);
     const path = join(this.#directory, FILE);
-    const size = await stat(path).then(
-      (found) => found.size,
-      () => 0,
-    );
+    const size = (await stat(path).catch(() => null))?.size ?? 0;
     if (size > ROTATE_AT_BYTES) await rename(path, `${path}.1`);
     await appendFile(path, line, { mode: 0o600 });
   }

@@ -1,6 +1,7 @@
 /** Collects the PostgreSQL part of a member's diagnostics. Each part can fail alone. */
 
 import { attempt } from '../../base/attempt.ts';
+import { awaitFields } from '../../base/objects.ts';
 import { staggered } from '../../base/staggered.ts';
 import type { Known, Upstream } from '../../core/model/model.ts';
 import type { Diagnostics, LoginAttempt } from '../../protocol/diagnostics.ts';
@@ -112,57 +113,28 @@ export class DiagnosticsReader {
           throw error;
         }),
       );
-    const [
-      ownLogin,
-      ownRoles,
-      settings,
-      commitSettings,
-      failedReads,
-      hba,
-      rewind,
-      collations,
-      namedCollations,
-      archive,
-      postgresCertificates,
-      logins,
-      logicalSlots,
-      copies,
-      error,
-    ] = await Promise.all([
-      this.#part('own login', () => readOwnLogin(parts)),
-      this.#part('own roles', () => readOwnRoles(parts, select, poolerUsers)),
-      part('settings', () => readSettings(parts, select, unreported)),
-      part('commit settings', () => readCommitSettings(select)),
-      part('reads', () => tryStandbyReads(parts, select)),
-      part('pg_hba', () => readHba(parts, select)),
-      part('rewind privileges', () => readRewind(parts, select)),
-      part('collations', () => readCollations(select)),
-      part('named collations', () => this.#namedCollations.read(select)),
-      part('archive', () => readArchive(parts, select, this.#archive)),
-      part('certificates', () => readCertificates(parts, select)),
-      part('logins', () => tryLogins(parts, others)),
-      part('logical slots', () => readLogicalSlots(parts, select, others)),
-      part('files', () => readCopyFacts(parts)),
-      loginError(),
-    ]);
+    const { error, ...facts } = await awaitFields({
+      ownLogin: this.#part('own login', () => readOwnLogin(parts)),
+      ownRoles: this.#part('own roles', () => readOwnRoles(parts, select, poolerUsers)),
+      settings: part('settings', () => readSettings(parts, select, unreported)),
+      commitSettings: part('commit settings', () => readCommitSettings(select)),
+      failedReads: part('reads', () => tryStandbyReads(parts, select)),
+      hba: part('pg_hba', () => readHba(parts, select)),
+      rewind: part('rewind privileges', () => readRewind(parts, select)),
+      collations: part('collations', () => readCollations(select)),
+      namedCollations: part('named collations', () => this.#namedCollations.read(select)),
+      archive: part('archive', () => readArchive(parts, select, this.#archive)),
+      postgresCertificates: part('certificates', () => readCertificates(parts, select)),
+      logins: part('logins', () => tryLogins(parts, others)),
+      logicalSlots: part('logical slots', () => readLogicalSlots(parts, select, others)),
+      copies: part('files', () => readCopyFacts(parts)),
+      error: loginError(),
+    });
     close();
     const failed = serverError(error) && failedLogin(parts.options.superuser.username, error);
     return {
-      ownLogin,
-      ownRoles,
-      settings,
+      ...facts,
       unreportedSettings: unreported,
-      commitSettings,
-      failedReads,
-      hba,
-      rewind,
-      collations,
-      namedCollations,
-      archive,
-      postgresCertificates,
-      logins,
-      logicalSlots,
-      copies,
       ...(failed ? { failedLogin: failed } : { refusals: refusals.toSorted(byWhat) }),
     };
   }

@@ -5,13 +5,12 @@ import { readProcess, signalProcess } from '../../base/proc.ts';
 import type { Upstream } from '../../core/model/model.ts';
 import type { Parts } from '../parts.ts';
 import { parseConninfo } from '../sql/conninfo.ts';
+import type { Row } from '../sql/session.ts';
 
 const QUERY_MS = 2000;
 
 const RECEIVER = `SELECT pid::text, status, conninfo, sender_host AS host, sender_port::text AS port
   FROM pg_stat_wal_receiver`;
-
-type Row = Readonly<Record<string, string | null>>;
 
 /**
  * After primary_conninfo is cleared, the walreceiver exits only when recovery needs more WAL, which paused or

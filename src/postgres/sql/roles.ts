@@ -1,8 +1,10 @@
 /** Creates the database users that the cluster needs. */
+
 import { escapeIdentifier, escapeLiteral } from 'pg';
 import { REWIND_FUNCTIONS } from '../../base/rewind-functions.ts';
 import { isSamplePassword } from '../../base/secret-names.ts';
-import type { Credentials, LocalPostgresOptions } from '../options.ts';
+import type { Credentials } from '../options.ts';
+import type { Users } from './encryption.ts';
 import type { Session } from './session.ts';
 
 /** Timeout for one statement, ms. It may hash a password with many iterations, or wait for a busy disk. */
@@ -32,8 +34,6 @@ async function ensureRole(session: Session, user: Credentials, attributes: strin
   const statement = `${verb} ROLE ${role} WITH LOGIN ${attributes}${password}`;
   await session.query(statement, TIMEOUT_MS);
 }
-
-type Users = Pick<LocalPostgresOptions, 'superuser' | 'replication' | 'rewind'>;
 
 /** Why a new cluster must not get these passwords. Null: it may. */
 export function samplePasswordRefusal({ superuser, replication, rewind }: Users): string | null {

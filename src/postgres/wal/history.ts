@@ -174,10 +174,7 @@ export async function removeStubs(walDir: string, timeline: number): Promise<num
   for (let number = timeline + 1; above.includes(number); number++) {
     if (!stubs.has(number)) reached = number;
   }
-  const removed = [...stubs].filter((number) => number > reached);
-  for (const number of removed) await unlink(join(walDir, historyName(number)));
-  if (removed.length > 0) await syncFolder(walDir);
-  return removed;
+  return await removeHistories(walDir, (number) => stubs.has(number) && number > reached);
 }
 
 /** Removes the history files of the timelines that `which` names; returns their numbers. */

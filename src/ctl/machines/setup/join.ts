@@ -31,8 +31,7 @@ import {
   needsPreparation,
   recordFormerStep,
 } from '../adopt/prepare.ts';
-import type { Survey } from '../adopt/survey.ts';
-import { findFormer, survey } from '../adopt/survey.ts';
+import { findFormer, type Survey, survey } from '../adopt/survey.ts';
 import type { JoinOptions } from '../arguments.ts';
 import { identityFrom } from '../option-values.ts';
 import * as ready from '../readiness.ts';
@@ -59,6 +58,7 @@ import {
   writeFilesStep,
 } from './install.ts';
 import { collationProblems, needProblems, withPresentBackup } from './need-checks.ts';
+import { connectStep } from './origins/steps.ts';
 import { findPostgres } from './postgres-version.ts';
 import { isFinished, recordEnd } from './progress.ts';
 import { resultOf, type SetupResult, unchanged } from './result.ts';
@@ -105,13 +105,7 @@ function stepsAfterAdmission(host: Host, machine: Machine, continues: boolean): 
       ? [ready.waitStep(host, 'Wait for the other machines', ready.machinesAgree)]
       : [
           ready.waitStep(host, 'Copy the primary', ready.postgresRuns, ready.confirmsCommits),
-          ready.waitStep(
-            host,
-            `Connect through port ${machine.ports.primary}`,
-            ready.machinesAgree,
-            ready.proxyReachesPrimary,
-            ready.poolerReachesPrimary,
-          ),
+          connectStep(host, machine),
         ]),
   ];
 }
