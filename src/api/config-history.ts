@@ -1,8 +1,7 @@
 /** The route of `tenurectl config-history`. It is a POST, so that the allowlist and client certificates protect it. */
 
 import { configHistorySchema } from '../protocol/config-history.ts';
-import type { Route } from './route.ts';
-import { outcomeOf } from './route.ts';
+import { outcomeOf, type Route } from './route.ts';
 
 export const CONFIG_HISTORY_ROUTE: Route = {
   kind: 'write',

@@ -5,8 +5,7 @@ import { DRAIN_ROUTES } from './drain.ts';
 import { anyObject, problem } from './openapi/schemas.ts';
 import { reply } from './operator.ts';
 import { recordRoute } from './record-route.ts';
-import type { Route } from './route.ts';
-import { outcomeOf } from './route.ts';
+import { outcomeOf, type Route } from './route.ts';
 import { swapConfig } from './write/config.ts';
 import { putProcedure } from './write/procedure.ts';
 

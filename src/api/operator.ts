@@ -36,7 +36,6 @@ type Without<T> = T extends unknown ? Omit<T, 'id'> : never;
 
 /** Accepts the requests that concern only this member. */
 export interface RequestDesk {
-  readonly scheduled: ScheduledRestart | null;
   /** Resolves with the outcome. `signal` cancels the wait. */
   submit(ask: Without<LocalRequest>, signal: AbortSignal): Promise<RequestAnswer>;
   /** Returns false if a restart is already scheduled. */

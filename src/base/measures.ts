@@ -21,7 +21,6 @@ interface Durations {
  * the key.
  */
 export const PHASES = ['elect', 'promote', 'takeover', 'checkpoint', 'release'] as const;
-export type Phase = (typeof PHASES)[number];
 
 /** The final result of a request to etcd, after any retries. */
 export const OUTCOMES = ['answered', 'refused', 'failed'] as const;

@@ -7,7 +7,6 @@ export {
   restAccess,
   restHeaders,
   restOptions,
-  type StoreOptions,
   secretsOf,
   watchdogOptions,
 } from './component-options.ts';
@@ -21,6 +20,6 @@ export { type Loaded, loadConfig } from './load.ts';
 export { printConfig } from './print-config.ts';
 export { changedAtStartOnly, notInForce, refuseAnotherNode, refuseNewFaults } from './reload.ts';
 export { samplePasswordKeys, securityWarnings } from './security.ts';
-export { expiring, type RestTls, readTls, type TlsInForce } from './tls.ts';
+export { expiring, readTls, type TlsInForce } from './tls.ts';
 export { plainly } from './unit-conversion.ts';
 export { keepUsable, parametersOf, parameterWarnings } from './unusable-parameters.ts';

@@ -13,7 +13,6 @@ export type VoterStatus = Parsed<typeof schemas.voter>;
 export type MemberStatus = Parsed<typeof schemas.member>;
 export type MemberHealth = Parsed<typeof schemas.memberHealth>;
 export type ServerStatus = Parsed<typeof schemas.server>;
-export type Connections = Parsed<typeof schemas.connections>;
 export type ReplicationLimits = Parsed<typeof schemas.replicationLimits>;
 export type SlotStatus = Parsed<typeof schemas.slot>;
 export type ArchiveStatus = Parsed<typeof schemas.archive>;

@@ -18,8 +18,6 @@ import type { LocalCopy } from './copy.ts';
 import type { Copies, ScanOptions } from './scan.ts';
 import { ScanSchedule } from './schedule.ts';
 
-export type { ScanOptions, ScanResult };
-
 export interface ScannerOptions {
   readonly parts: Parts;
   /** All members. This one may be among them. */

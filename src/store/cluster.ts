@@ -282,11 +282,11 @@ export class ClusterStore implements Store {
   }
 
   dropLeaderKey(found: Leadership): Promise<boolean> {
-    return dropLeaderKey(this.#calls, found, this.#calls.budget());
+    return dropLeaderKey(this.#calls, found);
   }
 
   restoreReservations(claims: TimelineReservations): Promise<boolean> {
-    return restoreReservations(this.#calls, claims, this.#calls.budget());
+    return restoreReservations(this.#calls, claims);
   }
 
   /**
@@ -459,11 +459,11 @@ export class ClusterStore implements Store {
   }
 
   writeFailover(request: operators.NewFailover): Promise<boolean> {
-    return operators.writeFailover(this.#calls, request, this.#calls.budget());
+    return operators.writeFailover(this.#calls, request);
   }
 
   deleteFailover(modRevision: number): Promise<boolean> {
-    return operators.deleteFailover(this.#calls, modRevision, this.#calls.budget());
+    return operators.deleteFailover(this.#calls, modRevision);
   }
 
   async replaceConfig(

@@ -23,11 +23,8 @@ export type NewFailover = Omit<FailoverRequest, 'modRevision'>;
  * two concurrent requests does not overwrite the first (field D71).
  * @returns false if another request is in progress
  */
-export async function writeFailover(
-  calls: Calls,
-  request: NewFailover,
-  budget: Budget,
-): Promise<boolean> {
+export async function writeFailover(calls: Calls, request: NewFailover): Promise<boolean> {
+  const budget = calls.budget();
   const { failover, leader } = calls.keys;
   const value = encodeFailover(request);
   return repeatIfOutcomeUnknown(budget, async (repeated) => {
@@ -44,13 +41,8 @@ export async function writeFailover(
 }
 
 /** Withdraws a request if it still has `modRevision`. The key is emptied and not deleted, as Patroni does. */
-export async function deleteFailover(
-  calls: Calls,
-  modRevision: number,
-  budget: Budget,
-): Promise<boolean> {
-  const write = { key: calls.keys.failover, value: NO_FAILOVER, modRevision };
-  return await putIfUnchanged(calls, write, budget);
+export async function deleteFailover(calls: Calls, modRevision: number): Promise<boolean> {
+  return await putIfUnchanged(calls, { key: calls.keys.failover, value: NO_FAILOVER, modRevision });
 }
 
 /**

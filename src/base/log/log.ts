@@ -35,8 +35,6 @@ export type Log = (level: keyof Logger, text: string, fields?: Fields) => void;
 
 /** The single logger of the process. */
 export interface RootLogger extends Logger {
-  /** True when `level` would be written. */
-  writes(level: Level): boolean;
   /** Adds values that are replaced by *** from now on. */
   hide(secrets: readonly string[]): void;
   /** `text` without secrets, as the log would show it. */
@@ -139,7 +137,6 @@ export function createLogger(options: LogOptions, fd = 1): RootLogger {
     warning: at('warn'),
     error: at('error'),
     critical: at('fatal'),
-    writes: (level) => writer.isLevelEnabled(PINO_LEVEL[level]),
     hide: (secrets) => redactor.add(secrets),
     mask: (text) => redactor.text(text),
     recent: () => recent.join(''),

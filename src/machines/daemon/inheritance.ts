@@ -12,8 +12,7 @@ import { adoptedInheritance } from '../adoption/inheritance.ts';
 import type { Snapshot } from '../cluster.ts';
 import type { Layout } from '../layout.ts';
 import type { Inheritance } from '../protocol.ts';
-import type { Applicant } from '../registry.ts';
-import { Refusal } from '../registry.ts';
+import { type Applicant, Refusal } from '../registry.ts';
 import { type Machine, readDocument } from '../settings.ts';
 import { isSecret } from './migration-plan.ts';
 import {

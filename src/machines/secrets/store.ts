@@ -2,8 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import { readIfThere } from '../../base/files.ts';
 import { secretsKey } from '../../store/codec/machine-keys.ts';
-import type { Cluster, Snapshot } from '../cluster.ts';
-import { keysOfMachine } from '../cluster.ts';
+import { type Cluster, keysOfMachine, type Snapshot } from '../cluster.ts';
 import type { Layout } from '../layout.ts';
 import { nextLayout } from '../tls/authority-files.ts';
 import { readLocalSecrets } from './files.ts';

@@ -11,15 +11,7 @@ export const CONSOLE = 'pgbouncer';
 export type PoolerSettings = Readonly<Record<string, string | number>>;
 
 type Listing =
-  | 'CLIENTS'
-  | 'CONFIG'
-  | 'DATABASES'
-  | 'LISTS'
-  | 'POOLS'
-  | 'SERVERS'
-  | 'STATS'
-  | 'USERS'
-  | 'VERSION';
+  'CLIENTS' | 'CONFIG' | 'DATABASES' | 'LISTS' | 'POOLS' | 'SERVERS' | 'USERS' | 'VERSION';
 
 export class PoolerConsole {
   readonly #connection: Pick<PoolerConnection, 'query' | 'close'>;

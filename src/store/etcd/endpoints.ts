@@ -52,8 +52,6 @@ export interface EtcdOptions {
 
 export type CallOutcome = 'answered' | 'refused' | 'failed';
 
-export type { CallKind } from '../keyvalue.ts';
-
 type Attempt<T> = (client: Etcd3, deadline: { readonly deadline: Date }) => Promise<T>;
 
 /** One call, as each of its attempts sees it. */

@@ -1,6 +1,6 @@
 /** Timeline reservations that etcd lost when it was restored or wiped. */
 import type { ClusterView, TimelineReservations } from '../../core/model/model.ts';
-import type { Budget, Calls } from '../calls.ts';
+import type { Calls } from '../calls.ts';
 import { encodeReservations, type ReservationRow } from '../codec/tenure-keys.ts';
 
 /**
@@ -65,10 +65,9 @@ export class FormerReservations {
 export async function restoreReservations(
   calls: Calls,
   { claims, modRevision }: TimelineReservations,
-  budget: Budget,
 ): Promise<boolean> {
   const { timeline } = calls.keys;
   const compare = [{ key: timeline, modRevision }];
   const put = { put: timeline, value: encodeReservations(claims) };
-  return (await calls.transact(compare, [put], [], budget)).succeeded;
+  return (await calls.transact(compare, [put], [], calls.budget())).succeeded;
 }

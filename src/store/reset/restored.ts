@@ -17,7 +17,7 @@ import {
   isOutdated,
   seenOf,
 } from '../../core/sync/eligibility.ts';
-import type { Budget, Calls } from '../calls.ts';
+import type { Calls } from '../calls.ts';
 import { leadershipCompares } from '../lease-renewal.ts';
 import type { Leadership } from '../store.ts';
 import { ReturnedReservations } from './returned-reservations.ts';
@@ -286,17 +286,8 @@ function isLater([timeline, winner]: Newest, [than, other]: Newest): boolean {
 }
 
 /** Deletes a leader key that a backup restored, since it proves no leadership. False if the key has changed. */
-export async function dropLeaderKey(
-  calls: Calls,
-  found: Leadership,
-  budget: Budget,
-): Promise<boolean> {
+export async function dropLeaderKey(calls: Calls, found: Leadership): Promise<boolean> {
   const { leader } = calls.keys;
-  const answer = await calls.transact(
-    leadershipCompares(leader, found),
-    [{ delete: leader }],
-    [],
-    budget,
-  );
-  return answer.succeeded;
+  const compare = leadershipCompares(leader, found);
+  return (await calls.transact(compare, [{ delete: leader }], [], calls.budget())).succeeded;
 }

@@ -1,11 +1,17 @@
 /** Tests endpoint choice and retries, with fake endpoints that answer only the probe. */
+
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { IResponseHeader } from 'etcd3';
 import { afterEach, beforeEach, describe, expect, it, test } from 'vitest';
 import { RealClock } from '../../../src/base/clock.ts';
-import { type CallKind, Endpoints } from '../../../src/store/etcd/endpoints.ts';
-import { LeaseGone, StoreRefused, StoreUnavailable } from '../../../src/store/keyvalue.ts';
+import { Endpoints } from '../../../src/store/etcd/endpoints.ts';
+import {
+  type CallKind,
+  LeaseGone,
+  StoreRefused,
+  StoreUnavailable,
+} from '../../../src/store/keyvalue.ts';
 import { ManualClock } from '../manual-clock.ts';
 
 interface FakeEndpoint {

@@ -6,8 +6,7 @@ import { createAuthority, ensureRequest, issue } from '../../../machines/tls/cer
 import type { Step } from '../../../procedures/step-list.ts';
 import type { BackupSetup } from './backups/setup.ts';
 import type { ExternalEtcd } from './external-etcd.ts';
-import type { Host } from './install.ts';
-import { createDirectories, installEtcdFiles } from './install.ts';
+import { createDirectories, type Host, installEtcdFiles } from './install.ts';
 
 export function secretsStep(
   host: Host,
