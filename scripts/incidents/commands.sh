@@ -1,9 +1,14 @@
-# The commands of a real machine, for a machine of the lab. shell.ts sets ROOT, MACHINE and CONTROL.
+# The commands of a real machine, for a machine of the lab. shell.ts sets ROOT, MACHINE, PORT and CONTROL.
 
 # Everything in the lab belongs to one user.
 sudo() {
-  if [ "$1" = -u ]; then shift 2; fi
+  case $1 in -u | -iu) shift 2 ;; esac
   "$@"
+}
+
+# A machine of the lab has its own socket folder and port, which options can still override.
+psql() {
+  PGHOST=${PGHOST:-$ROOT/var/run/postgresql} PGPORT=${PGPORT:-$PORT} command psql "$@"
 }
 
 tenurectl() {

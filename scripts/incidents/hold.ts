@@ -4,7 +4,7 @@ import { messageOf } from '../../src/base/errors.ts';
 import { waitFor } from '../../test/support/lab/index.ts';
 import { CATALOGUE, type Heal } from './catalogue.ts';
 import { firstWord, type Handler, socketOf } from './control.ts';
-import { ALL_CLEAR_MS, openIn, textOf } from './play.ts';
+import { allClearMs, openIn, textOf } from './play.ts';
 import type { Scene } from './scene.ts';
 import { typeOn } from './shell.ts';
 
@@ -26,7 +26,12 @@ export function holdHandlers(scene: Scene, end: () => void): [string, Handler][]
     if (leaves !== undefined) await scene.silenceOnceFound(leaves);
     await scene.quiet();
     if (leaves === undefined)
-      await waitFor('the all-clear', ALL_CLEAR_MS, () => openIn(messages()).length === 0, 250);
+      await waitFor(
+        'the all-clear',
+        allClearMs(messages()),
+        () => openIn(messages()).length === 0,
+        250,
+      );
   }
 
   const handlers: Record<string, Handler> = {

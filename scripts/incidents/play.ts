@@ -22,7 +22,7 @@ type Received = Receiver['messages'][number];
 
 /** A late message still shows what it would have said. */
 const LATE_MS = FIRST_MESSAGE_MS + 20_000;
-export const ALL_CLEAR_MS = 180_000;
+const ALL_CLEAR_MS = 180_000;
 /** The application writes four times a second, and gives up on a machine after 3 s. */
 const WRITES_MS = 5000;
 
@@ -34,6 +34,12 @@ export function openIn(messages: readonly Received[]): Received[] {
   const about = messages.filter(({ finding }) => finding !== undefined);
   const latest = new Map(about.map((one) => [keyOf(one.finding ?? {}), one]));
   return [...latest.values()].filter(({ state }) => state !== 'cleared');
+}
+
+/** The catalogue hits one machine several times in an hour. The message then says for how long its all-clear is held back. */
+export function allClearMs(messages: readonly Received[]): number {
+  const minutes = messages.map((one) => /has been gone for (\d+) minutes/.exec(textOf(one))?.[1]);
+  return ALL_CLEAR_MS + 60_000 * Math.max(0, ...minutes.map((one) => Number(one ?? 0)));
 }
 
 export class Play {
@@ -108,10 +114,11 @@ export class Play {
     this.#note(isHealed ? 'healed' : 'the remedies are typed');
     if (leaves !== undefined) return await this.#silence(leaves);
     const isClear = (): boolean => openIn(this.#messages).length === 0;
-    if ((await this.#until('the all-clear', ALL_CLEAR_MS, isClear)) || isHealed) return;
+    if ((await this.#until('the all-clear', allClearMs(this.#messages), isClear)) || isHealed)
+      return;
     this.#failures.push('The remedy did not end the fault.');
     await heal();
-    await this.#until('the all-clear', ALL_CLEAR_MS, isClear);
+    await this.#until('the all-clear', allClearMs(this.#messages), isClear);
   }
 
   /** Types each command on the machine that its step names. */

@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { execa } from 'execa';
 import { PROGRAMS } from '../../test/health/repairs.ts';
-import type { Outcome, TestMachine } from '../../test/machines/site.ts';
+import { type Outcome, PORTS, type TestMachine } from '../../test/machines/site.ts';
 import { binDir, CHECKOUT } from '../../test/support/lab/index.ts';
 
 const DEADLINE_MS = 240_000;
@@ -19,7 +19,13 @@ export function typeOn(machine: TestMachine, line: string, control: string): Pro
   ];
   const env = {
     PATH: `${join(CHECKOUT, 'bin')}:${binDir()}:${process.env.PATH}`,
-    ...{ ROOT: root, MACHINE: machine.name, CONTROL: control, EDITOR: 'true' },
+    ...{
+      ROOT: root,
+      MACHINE: machine.name,
+      PORT: String(PORTS.postgres),
+      CONTROL: control,
+      EDITOR: 'true',
+    },
   };
   const options = { env, cwd: join(root, '..'), input: 'y\n', timeout: DEADLINE_MS };
   return execa(program, words, { ...options, all: true, reject: false }).then(
