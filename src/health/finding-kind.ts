@@ -3,7 +3,7 @@ export interface FindingKind {
   /** It never names a member. */
   readonly cluster?: true;
   /** Replaces texts that quote what only an admin may read. The status may be open to anyone. */
-  readonly publicProblem?: string;
+  readonly publicProblem?: string | ((member: string) => string);
   /** Goes with `publicProblem`. The default speaks of logins. */
   readonly publicImpact?: string;
   /**

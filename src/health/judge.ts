@@ -63,7 +63,7 @@ function forViewers(facts: Facts, finding: TrackedFinding): TrackedFinding {
   if (problem === undefined) return finding;
   return {
     ...finding,
-    problem,
+    problem: typeof problem === 'string' ? problem : problem(finding.member ?? 'a member'),
     impact: publicImpact ?? 'The wrong clients may be admitted or rejected.',
     remedy: [step('Show the details and the remedy, as an admin', tenurectl(facts, 'doctor'))],
   };

@@ -3,6 +3,7 @@ import { scaled } from '../base/time-scale.ts';
 import type { ClusterStatus } from '../protocol/cluster-status.ts';
 import {
   awaitsCause,
+  awaitsHandover,
   CAUSE_MS,
   type Change,
   ChangeTimer,
@@ -141,7 +142,8 @@ export class Announcer {
     const origin = shared.origin();
     const due = this.#timer
       .due(this.#differences(status), at, origin.now)
-      .filter((change) => !awaitsCause(change, status, origin.now));
+      .filter((change) => !awaitsCause(change, status, origin.now))
+      .filter((change) => !awaitsHandover(change, status, origin.now));
     if (due.length === 0 || !isAuthor(own(), shared.peers)) return;
     const commits = this.#commits(status);
     const changes = due.map((one) => ({ ...one, content: withCommits(one.content, commits) }));

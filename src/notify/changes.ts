@@ -2,7 +2,7 @@
 import { scaled } from '../base/time-scale.ts';
 import type { ClusterStatus } from '../protocol/cluster-status.ts';
 import type { Condition } from './events.ts';
-import { beganTogether, keyOf, SYMPTOMS, toldIn } from './incidents.ts';
+import { beganTogether, DAMAGED, keyOf, SYMPTOMS, toldIn } from './incidents.ts';
 import {
   type Journal,
   type Origin,
@@ -30,6 +30,8 @@ const ISOLATION_MS = scaled(24_000);
 export const CAUSE_MS = scaled(35_000);
 /** The same for a member that is down. The costly checks cannot examine it, so only the probes of its machine can add a cause. */
 const MEMBER_DOWN_MS = scaled(15_000);
+/** Damage counts at once, but a damaged primary hands over within seconds, and the message about that failover tells both. */
+const HANDOVER_MS = scaled(15_000);
 
 export interface Change {
   readonly key: string;
@@ -52,9 +54,16 @@ export function differences({ topics }: Journal, conditions: readonly Condition[
     return kind === null ? [] : [{ key, kind, topic, content, isTold }];
   });
   for (const topic of topics) {
-    const { event, state, title, finding, machines, at, id } = topic.last;
+    const { event, state, title, finding, findings = [], machines, at, id } = topic.last;
     if (state !== 'open' || present.has(topic.key)) continue;
-    const details = [`Announced at ${at}, id ${id}`];
+    // The title names only the first finding.
+    const ended = new Set(
+      findings.map((one) => (one.member ? `${one.id} on ${one.member}` : one.id)),
+    );
+    const details = [
+      ...(findings.length > 1 ? [`All its findings have ended: ${[...ended].join(', ')}.`] : []),
+      `Announced at ${at}, id ${id}`,
+    ];
     const content: Content = {
       ...{ event, state: 'cleared', severity: 'info' },
       ...{ title, details, finding, machines },
@@ -114,7 +123,9 @@ function holdMs(messages: number): number {
 
 function delayOf({ kind, topic, content, isTold }: Change, wallMs: number): number {
   const hold = holdMs(recentOf(topic, wallMs).length);
-  if (kind === 'cleared') return hold;
+  // The warning that follows a repair needs a run of the costly checks.
+  const wasDamaged = topic?.last.findings?.some(({ id }) => id === DAMAGED);
+  if (kind === 'cleared') return wasDamaged ? Math.max(hold, MILDER_MS) : hold;
   if (isTold) return 0;
   if (kind === 'milder') return Math.max(hold, MILDER_MS);
   if (kind === 'wider') return WIDER_MS;
@@ -139,6 +150,20 @@ export function awaitsCause(
   const ages = content.findings?.map(({ since }) => Math.abs(wallMs - Date.parse(since)));
   const isDown = content.findings?.some(({ id }) => id === 'failover.member-down');
   return ages?.every((age) => age < (isDown ? MEMBER_DOWN_MS : CAUSE_MS)) === true;
+}
+
+export function awaitsHandover(
+  { topic, content, isTold }: Change,
+  { leader, state }: ClusterStatus,
+  wallMs: number,
+): boolean {
+  if (isTold || topic?.last.state === 'open') return false;
+  const isMoving = state === 'failover_in_progress' || state === 'failover_complete';
+  const mayHandOver = ({ id, member, since }: ToldFinding): boolean =>
+    id === DAMAGED &&
+    (isMoving || member === leader?.name) &&
+    Math.abs(wallMs - Date.parse(since)) < HANDOVER_MS;
+  return content.findings?.some(mayHandOver) === true;
 }
 
 export class ChangeTimer {

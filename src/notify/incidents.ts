@@ -16,7 +16,9 @@ const TOGETHER_MS = 120_000;
 
 /** These say what fails, and not why. Any other finding of their incident is more likely its cause. */
 export const SYMPTOMS =
-  /^(archive\.failing|etcd\.(no-quorum|unreachable|voter-down)|poolers\.unreachable|services\.ports-closed|failover\.(lagging|member-down|no-[\w-]+|not-streaming|single-copy|slow))$/;
+  /^(archive\.failing|backup\.failed|etcd\.(no-quorum|unreachable|voter-down)|poolers\.unreachable|services\.ports-closed|failover\.(lagging|member-down|no-[\w-]+|not-streaming|single-copy|slow))$/;
+
+export const DAMAGED = 'data.damaged';
 
 type Machines = readonly Pick<ClusterStatus['members'][number], 'name' | 'host'>[];
 
@@ -82,8 +84,12 @@ export function incidentsOf(
 
 /** A warning about one machine says nothing about a later finding on another. */
 function continues({ last, silenced }: Topic, finding: TrackedFinding, all: Machines): boolean {
-  if (silenced || isMuted(finding) || !beganTogether(String(last.finding?.since), finding.since))
-    return false;
+  if (silenced || isMuted(finding)) return false;
+  // A repair can take hours, and its warning is the last stage of the damage.
+  const isRepaired = ({ id, member }: ToldFinding): boolean =>
+    id === DAMAGED && finding.id === 'data.repaired' && member === finding.member;
+  if (last.findings?.some(isRepaired)) return true;
+  if (!beganTogether(String(last.finding?.since), finding.since)) return false;
   const { severity, machines = [] } = last;
   if (severity === 'error') return true;
   if (finding.member === null && finding.severity === 'error') return machines.length > 0;

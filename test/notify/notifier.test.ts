@@ -416,6 +416,46 @@ describe('one incident', () => {
     expect(site.told).toEqual(told);
   });
 
+  it('names all that has ended in its all-clear', async () => {
+    await show(30, now('down'), now('voter', { id: 'etcd.voter-down', member: null }));
+    await show(60);
+    expect(site.delivered[1]?.details).toContain(
+      'All its findings have ended: slots.inactive on db2, etcd.voter-down.',
+    );
+  });
+
+  it('waits for the cause of a failed backup', async () => {
+    site.confirming = true;
+    const failed = now('no backup', { ...ERROR, id: 'backup.failed' });
+    await show(20, failed);
+    await show(15, failed, now('permission', { severity: 'error' }));
+    expect(site.told).toEqual(['open db2: permission']);
+  });
+
+  describe('of damaged data', () => {
+    const damaged = () => now('damaged', { id: 'data.damaged', member: 'db1', severity: 'error' });
+
+    it.each([30, 600])('ends with its warning after a repair of %i s', async (seconds) => {
+      const damage = damaged();
+      await show(5, damage);
+      for (const name of NAMES) site.running.get(name)?.observe(site.status(name));
+      await site.pass(2);
+      site.primary = 'db3';
+      site.failovers = [record()];
+      await site.pass(seconds);
+      await show(35);
+      await show(120, now('repaired', { id: 'data.repaired', member: 'db1' }));
+      expect(site.told).toEqual(['failover Failover from db1 to db3.', 'open db1: repaired']);
+      await show(60);
+      expect(site.told.slice(2)).toEqual(['cleared db1: repaired']);
+    });
+
+    it('is told although the primary stays', async () => {
+      await show(31, damaged());
+      expect(site.told).toEqual(['open db1: damaged']);
+    });
+  });
+
   it('has one all-clear when both sides of a cut have reported it', async () => {
     site.cutOff = 'db3';
     site.confirming = true;

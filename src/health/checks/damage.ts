@@ -18,17 +18,17 @@ import { unscanned } from './scans.ts';
 export const DATA_FINDINGS: FindingKinds = {
   'data.damaged': {
     isConfirmed: true,
-    publicProblem: "A member's data are damaged.",
+    publicProblem: (name) => `The data on ${name} are damaged.`,
     publicImpact:
-      'It gets no reads as a standby, takes no backups, and leads only as the last choice.',
+      'On a primary, queries that need those pages fail or miss rows until a sound standby takes over. A damaged standby gets no reads and takes no backups. tenurectl doctor says whether Tenure is repairing it.',
   },
   'data.not-scanned': {
-    publicProblem: "A member's data have not been scanned for long.",
+    publicProblem: (name) => `The data on ${name} have not been scanned for long.`,
     publicImpact: 'Damage to them may go unnoticed until a query reads it.',
   },
   'data.repaired': {
     isConfirmed: true,
-    publicProblem: "A member's data were damaged, and are sound again.",
+    publicProblem: (name) => `The data on ${name} were damaged, and are sound again.`,
     publicImpact: 'Its disk or memory may damage them again.',
   },
 };

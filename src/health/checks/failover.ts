@@ -356,7 +356,7 @@ function apiUnreachable(facts: Facts, { name, stale, apiUrl }: MemberStatus): Fi
 }
 
 function forSilentDaemon(facts: Facts, name: string): Step[] {
-  const start = `Start the daemon on ${name} if it is not running`;
+  const start = `Check that ${name} is switched on and reachable, and start its daemon if that is not running`;
   return [
     facts.services ? step(start, sudo(serviceCommand('start', 'tenure@main'))) : step(`${start}.`),
     askWhy(facts),
@@ -451,7 +451,7 @@ function noCandidate(facts: Facts, { members, upgrade }: ClusterStatus): Finding
     severity: 'error',
     member: null,
     problem: `No standby could be promoted now (${reasons.join('; ') || 'there is none'}).`,
-    impact: 'Without the present primary, the cluster accepts no writes.',
+    impact: 'If the primary is lost now, no member can take over, and the writes stop.',
     remedy,
   };
 }

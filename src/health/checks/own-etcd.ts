@@ -29,7 +29,7 @@ export function* checkOwnEtcd({ quorum, machines }: OwnEtcdFacts): Results {
       id: 'etcd.no-quorum',
       severity: 'error',
       member: null,
-      problem: `This machine reaches no quorum of etcd's voters (${names(voters)}).`,
+      problem: `No quorum of etcd's voters (${names(voters)}) can be reached.`,
       impact: 'Without a quorum there is no failover, and no etcd member can be replaced.',
       remedy: [
         step('Start or reconnect the voters that are down, and read their logs', LOGS),

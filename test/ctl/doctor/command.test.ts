@@ -69,7 +69,7 @@ it('reports a dead member once, and what passed on the others', () => {
   const members = facts.members.with(1, { name: 'n2', diagnostics: UNKNOWN, unreachable: true });
   const text = reportText(examine({ ...facts, members }));
   expect(text.match(/NOT CHECKED .* on n2/g)).toHaveLength(1);
-  expect(text).toContain('Start the daemon on n2');
+  expect(text).toContain('Check that n2 is switched on and reachable, and start its daemon');
   expect(text).toContain('Passed on the members that answered: etcd, hba');
   expect(text).not.toContain('Passed: none');
 });
