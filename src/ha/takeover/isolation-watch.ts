@@ -40,6 +40,8 @@ export class IsolationWatch {
   /** When each synchronous standby last probed this daemon, by slot name. */
   readonly #probedAt = new Map<string, number>();
   readonly #overdueMs: number;
+  /** The standbys whose last probe got the answer that commits are held up, by slot name. */
+  readonly #toldOfHeldCommits = new Set<string>();
   #voters: { readonly cluster: ClusterView; readonly slots: readonly string[] } | null = null;
   #isolated = false;
 
@@ -53,10 +55,13 @@ export class IsolationWatch {
     return this.#isolated;
   }
 
-  probedBy(standby: string): void {
+  /** @param commitsHeld what the answer to this probe says */
+  probedBy(standby: string, commitsHeld = false): void {
     const { clock, lastRead } = this.#options;
-    if (this.#voterSlots(lastRead().cluster).includes(standby))
-      this.#probedAt.set(standby, clock.now());
+    if (!this.#voterSlots(lastRead().cluster).includes(standby)) return;
+    this.#probedAt.set(standby, clock.now());
+    if (commitsHeld) this.#toldOfHeldCommits.add(standby);
+    else this.#toldOfHeldCommits.delete(standby);
   }
 
   /** Computed once for each read of etcd, because every probe needs them. */
@@ -126,6 +131,9 @@ export class IsolationWatch {
   /**
    * Whether etcd is silent and the machines of enough standbys for a takeover accept no connection. The wait ends
    * `takeover_after` after their last probe, which is one probe interval before they can vote.
+   *
+   * A standby that has heard of held commits may replace a leader that it still reaches, and then stops probing it. A sick
+   * network can pass handshakes while it drops the news of that successor, so such a standby's handshake proves nothing.
    */
   async #isCutOff(cluster: ClusterView, read: Promise<ClusterView | null>): Promise<boolean> {
     const { clock, accepts, afterMs } = this.#options;
@@ -142,9 +150,16 @@ export class IsolationWatch {
       // The second attempt makes up for a lost packet.
       if (part % (PARTS / 2) === 0)
         for (const standby of unreached)
-          void accepts(standby, waitMs).then((reached) => reached && unreached.delete(standby));
+          if (!this.#mayHaveLeft(standby))
+            void accepts(standby, waitMs).then((reached) => reached && unreached.delete(standby));
     }
     return true;
+  }
+
+  #mayHaveLeft({ name }: Member): boolean {
+    const slot = slotName(name);
+    const silentMs = this.#options.clock.now() - (this.#probedAt.get(slot) ?? 0);
+    return this.#toldOfHeldCommits.has(slot) && silentMs >= this.#overdueMs;
   }
 }
 

@@ -135,13 +135,13 @@ export class TakeoverWatches {
   }
 
   probedBy(standby: string): LeaderReport {
-    this.#isolation?.probedBy(standby);
     this.standbys.probedBy(standby);
     if (this.#isolation === null) return { commitsHeld: false };
     const { postgres, starvation } = this.#options;
     const commitsHeld =
       postgres.commitsWereHeld?.() === true &&
       (this.#otherStandbys().length > 1 || this.#etcdTrial.hasFailed());
+    this.#isolation.probedBy(standby, commitsHeld);
     const cpuWaitRatio = starvation?.();
     return { commitsHeld, ...(cpuWaitRatio !== undefined && { cpuWaitRatio }) };
   }

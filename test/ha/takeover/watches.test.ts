@@ -302,7 +302,12 @@ it.each([
 describe('the suspension of a primary', () => {
   const never = <T>(): Promise<T> => new Promise(() => undefined);
 
-  function watched({ accepting = [] as string[], told = [] as PeerFacts[], needed = true } = {}) {
+  function watched({
+    accepting = [] as string[],
+    told = [] as PeerFacts[],
+    needed = true,
+    held = false,
+  } = {}) {
     const suspension = {
       active: false,
       begin: () => {
@@ -321,7 +326,7 @@ describe('the suspension of a primary', () => {
       clock,
       peers: { probe: () => probe, ask: async () => told, accepts } as never,
       store: { read: readEtcd, sendLargeRequest: () => expect.unreachable() },
-      postgres: { observe: never, suspension },
+      postgres: { observe: never, suspension, commitsWereHeld: () => held },
       holdsLeaderKey: () => true,
       needsSuspension: () => needed,
       onChange: () => undefined,
@@ -363,6 +368,23 @@ describe('the suspension of a primary', () => {
     await pass(5000);
     expect(suspension.active).toBe(false);
   });
+
+  it.each([
+    ['begins', 'were held up', true],
+    ['does not begin', 'were not held up', false],
+  ])(
+    '%s when the probes stop on a network that passes handshakes, and commits %s',
+    async (_, __, held) => {
+      const { watches, suspension } = watched({ accepting: ['n2', 'n3'], held });
+      for (let round = 0; round < 12; round += 1) {
+        await pass(250);
+        for (const standby of ['n2', 'n3']) watches.probedBy(standby);
+      }
+      expect(suspension.active).toBe(false);
+      await pass(1010);
+      expect(suspension.active).toBe(held);
+    },
+  );
 
   it('does not begin if etcd answers', async () => {
     etcdAnswers = true;
