@@ -58,8 +58,10 @@ export class Failsafe {
       situation: () => {
         const { failsafeMode, paused, ttlMs, failsafeTimeoutMs } = settings();
         const now = snapshot();
+        // No promise restarts a primary that was stopped at its deadline, but each would delay the election by one ttl.
+        const isInTime = clock.now() < (lease.facts().deadline ?? 0);
         return {
-          allowed: failsafeMode && !paused && healthy(),
+          allowed: failsafeMode && !paused && isInTime && healthy(),
           ttlMs,
           timeoutMs: Math.min(failsafeTimeoutMs, ttlMs / 4),
           list: this.list.membersToAsk(now.cluster?.failsafe ?? null),

@@ -27,7 +27,7 @@ export interface RoundsOptions {
 }
 
 export interface FailsafeSituation {
-  /** Failsafe mode is on, the cluster is not paused, and this node is healthy enough to lead. */
+  /** Failsafe mode is on, the cluster is not paused, the deadline has not passed, and this node is healthy enough to lead. */
   readonly allowed: boolean;
   readonly ttlMs: number;
   /** The timeout of one round. */

@@ -54,7 +54,11 @@ const table: readonly (Given & { readonly says: string | null; readonly because:
   },
 ];
 
-function member({ promised, leader, readAgo }: Given, deadline?: number): Failsafe {
+function member(
+  { promised, leader, readAgo }: Given,
+  deadline?: number,
+  asked: string[] = [],
+): Failsafe {
   const promise =
     promised === undefined
       ? null
@@ -73,13 +77,22 @@ function member({ promised, leader, readAgo }: Given, deadline?: number): Failsa
     lease: {
       facts: () => ({ holdsLeaderKey: false, deadline }),
       campaigning: false,
-    } as LeaseKeeper,
+      leadership: { leaseId: '7', modRevision: 9 },
+      extendByFailsafe: () => undefined,
+    } as unknown as LeaseKeeper,
     settings: () => ({ failsafeMode: true, ttlMs: TTL }) as Settings,
     snapshot: () =>
       ({
         now: NOW,
         postgres: null,
-        cluster: leader === undefined ? null : { leader: { name: leader } },
+        cluster:
+          leader === undefined
+            ? null
+            : {
+                leader: { name: leader },
+                members: [],
+                failsafe: { n1: 'http://n1', n2: 'http://n2' },
+              },
         clusterReadAt: readAgo === undefined ? null : NOW - readAgo,
       }) as Snapshot,
     peers: {
@@ -88,7 +101,10 @@ function member({ promised, leader, readAgo }: Given, deadline?: number): Failsa
       tryLink: () => expect.unreachable(),
       ask: async () => [],
       liveness: async () => true,
-      failsafe: async () => [],
+      failsafe: async (members) => {
+        asked.push(...members.map(({ name }) => name));
+        return [];
+      },
     },
     identity: { scope: 'demo', name: 'n1', connUrl: '', apiUrl: '' },
     healthy: () => true,
@@ -123,4 +139,13 @@ it.each([
   const failsafe = member({ asks: 'n1' }, NOW + left * TTL);
   failsafe.missed();
   expect(failsafe.asks).toBe(asks);
+});
+
+it.each([
+  { leftMs: 1, asked: ['n2'] },
+  { leftMs: 0, asked: [] },
+])('a leader whose deadline is $leftMs ms away asks $asked', ({ leftMs, asked }) => {
+  const found: string[] = [];
+  member({ asks: 'n1', leader: 'n1' }, NOW + leftMs, found).missed();
+  expect(found).toEqual(asked);
 });
