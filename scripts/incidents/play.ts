@@ -80,7 +80,6 @@ export class Play {
     const hasFinding = (): boolean => this.#messages.some(({ finding }) => finding !== undefined);
     if (fault) await this.#until('a message with a finding', FIRST_MESSAGE_MS, hasFinding);
     const status = await scene.status().catch(() => undefined);
-    const told = new Set(this.#messages.flatMap(({ findings = [] }) => findings.map(keyOf)));
     const open = (status?.health?.findings ?? []).filter(
       (one) => !one.silenced && !one.maintenance,
     );
@@ -88,6 +87,8 @@ export class Play {
     if (fault) await this.#end(fault, heal, status?.leader?.name);
     await scene.quiet().catch((error: unknown) => this.#failures.push(messageOf(error)));
     this.#note('the cluster has no findings');
+    // A message that was due and has arrived since is counted as a message, and must not count twice.
+    const told = new Set(this.#messages.flatMap(({ findings = [] }) => findings.map(keyOf)));
     const observed: Observed = {
       messages: this.#messages.map((one) => ({ ...one, afterMs: one.arrivedAt - this.#plantedAt })),
       names: fault?.names.map((role) => roles[role].name) ?? [],

@@ -1,7 +1,9 @@
 /** The judge of the catalogue of incidents notices each broken rule. */
 import { expect, it } from 'vitest';
 import type { Fault } from '../../scripts/incidents/catalogue.ts';
+import { holdHandlers } from '../../scripts/incidents/hold.ts';
 import { judge, type Observed } from '../../scripts/incidents/judge.ts';
+import type { Scene } from '../../scripts/incidents/scene.ts';
 import { controlUnits } from '../../scripts/incidents/shell.ts';
 import type { TestMachine } from '../machines/site.ts';
 
@@ -54,3 +56,22 @@ it.each(['status tenure@main', '--no-pager status tenure@main.service -l'])(
     expect(await controlUnits(machine, line.split(' '))).toBe('tenure@main: active');
   },
 );
+
+it('shows on a held cluster only the messages of the present incident, and heals it', async () => {
+  let runs = true;
+  const standby = {
+    runs: () => runs,
+    stop: async () => (runs = false),
+    start: async () => (runs = true),
+  };
+  const messages = [{ ...OPEN, cluster: 'shop', title: 'Earlier.', arrivedAt: 0 }];
+  const scene = { receiver: { messages }, roles: async () => ({ standby }), quiet: async () => {} };
+  const handlers = new Map(holdHandlers(scene as unknown as Scene, () => {}));
+  const ask = async (word: string, rest = '') => await handlers.get(word)?.(rest);
+  await ask('plant', 'haproxy');
+  await expect(ask('plant', 'any')).rejects.toThrow('heal the last incident first');
+  expect([runs, await ask('messages')]).toEqual([false, 'None yet.']);
+  messages.push({ ...OPEN, cluster: 'shop', arrivedAt: performance.now() + 20_000 });
+  expect(await ask('messages')).toMatch(/^After 2\d s: \[shop\] ERROR: The disk of db2/);
+  expect([await ask('heal'), runs]).toEqual(['It was haproxy.', true]);
+});
