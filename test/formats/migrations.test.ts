@@ -114,6 +114,16 @@ it('does not repeat a migration that the operator has undone', async () => {
   expect(texts()).toEqual(undone);
 });
 
+it("takes PgBouncer's role from the probe again if the former file returns", async () => {
+  const { layout, migrate } = await updated(OLDEST);
+  const former = read(layout.pgbouncer);
+  expect(former).toMatch(/^tenure_probe .* user=/m);
+  await migrate();
+  writeFileSync(layout.pgbouncer, former);
+  await migrate();
+  expect(read(layout.pgbouncer)).not.toMatch(/^tenure_probe .* user=/m);
+});
+
 it("leaves the operator's own certificate and directory of secrets", async () => {
   const { layout, migrate } = await updated(OLDEST);
   await editYaml(layout.tenure, {

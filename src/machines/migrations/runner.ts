@@ -3,8 +3,8 @@
  *
  * Each migration changes a file by one atomic write, and sees from that file whether it is due. A run that is interrupted
  * therefore continues with the next one. A migration that has changed its file is recorded and does not run again, so an
- * operator may undo the change. The exception is haproxy.cfg, which holds the number of its last migration itself: an
- * operator who returns to the former release puts the former file back, and the next update must migrate it again.
+ * operator may undo the change, unless it is marked with `repeats`. haproxy.cfg holds the number of its last migration
+ * itself: an operator who returns to the former release puts the former file back, and the next update must migrate it again.
  */
 import { readFile } from 'node:fs/promises';
 import * as z from 'zod';
@@ -36,8 +36,8 @@ async function record(layout: Layout, numbers: readonly number[]): Promise<void>
 export function migrationsDuty({ cluster, log, requestReload }: DutyContext): Duty {
   const migrateSettings = async (machine: Machine): Promise<void> => {
     const applied = await readRecord(machine.layout);
-    for (const { number, result, apply } of SETTINGS_MIGRATIONS) {
-      if (number in applied || !(await apply(machine))) continue;
+    for (const { number, result, apply, repeats } of SETTINGS_MIGRATIONS) {
+      if ((number in applied && !repeats) || !(await apply(machine))) continue;
       requestReload();
       log(`applied migration ${number}, so that ${result}`);
       await record(machine.layout, [number]);

@@ -12,12 +12,19 @@ interface Migration {
   readonly result: string;
   /** @returns whether it has changed its file. Otherwise it is not recorded, and is tried in each round. */
   readonly apply: (machine: Machine) => Promise<boolean>;
+  /** It closes a way in, and so runs again if the former file returns. */
+  readonly repeats?: true;
 }
 
 export const SETTINGS_MIGRATIONS: readonly Migration[] = [
   { number: 8, result: 'PostgreSQL presents server.pem', apply: certifyPostgres },
   { number: 9, result: 'PgBouncer presents server.pem', apply: certifyPgBouncer },
-  { number: 10, result: "clients of PgBouncer's probe keep their role", apply: renameProbe },
+  {
+    number: 10,
+    result: "clients of PgBouncer's probe keep their role",
+    apply: renameProbe,
+    repeats: true,
+  },
   {
     number: 11,
     result: 'etcd accepts peers from any source address once it starts',

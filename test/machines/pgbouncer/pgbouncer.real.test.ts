@@ -1,5 +1,5 @@
 /** The PgBouncer of `init --pgbouncer`, with every kind of database. */
-import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import pg from 'pg';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -53,8 +53,6 @@ describe('a machine with PgBouncer', { timeout: 180_000 }, () => {
       .replace(/^tenure_probe\w* (.*)/m, 'tenure_probe $1 user=tenure_pgbouncer')
       .replace('listen_port', 'default_pool_size = 7\n$&');
     writeFileSync(pgbouncer, former);
-    // A migration that is recorded does not run again.
-    rmSync(db1.layout.migrations, { force: true });
     const [own] = readFileSync(pgbouncerUsers, 'utf8').split('\n');
     writeFileSync(pgbouncerUsers, `${own}\n"monitor" "kept"\n`);
     await db1.powerOn();
