@@ -114,6 +114,8 @@ it('reads the archive again when it is continued, and begins again if that has m
 
 it('continues after a power loss in each step, and ends with the archived rows and its own passwords', async () => {
   for (const point of ['[3/6]', '[4/6]', '[5/6]', '[6/6]']) {
+    // The last step waits for HAProxy, so the command cannot finish before it is killed.
+    await db3.stop('haproxy.cfg');
     await losePowerAt(point);
     await db3.powerOn();
   }
