@@ -9,7 +9,7 @@ import { etcdctl } from './etcd/etcdctl.ts';
 import { NetworkedSite } from './networked-site.ts';
 import { PORTS, type TestMachine } from './site.ts';
 
-const REACTION_MS = 60_000;
+const REACTION_MS = 30_000;
 const RECOVERY_MS = 90_000;
 const STARVED_MS = 30_000;
 /** Longer than the lease. */
