@@ -4,7 +4,7 @@ import { type Access, HttpMemberApi } from '../peers/member-api.ts';
 import { Scanner, type ScannerOptions } from '../scan/scanner.ts';
 import type { Snapshot } from '../status/status.ts';
 
-interface Options extends Pick<ScannerOptions, 'parts' | 'onResult' | 'onDamage'> {
+interface Options extends Pick<ScannerOptions, 'parts' | 'onDamage'> {
   readonly snapshot: () => Snapshot;
   readonly access: () => Access;
 }

@@ -657,7 +657,7 @@ export class LocalPostgres implements Postgres {
       }
     }
     // This may take minutes, so it runs in the background.
-    removeLeftovers(places, null, log).catch((error: unknown) => log('warning', messageOf(error)));
+    removeLeftovers(places, log).catch((error: unknown) => log('warning', messageOf(error)));
   }
 }
 

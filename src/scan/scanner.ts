@@ -25,8 +25,6 @@ export interface ScannerOptions {
   readonly api: () => MemberApi;
   /** Whether the weekly scan may run now. */
   readonly mayScan?: () => boolean;
-  /** Called after every scan of all databases, unless it was cancelled. */
-  readonly onResult?: (result: ScanResult) => void;
   /** Called as soon as a scan, here or on another member, has confirmed damage here. {@link Scanner.check} does not call it. */
   readonly onDamage?: (places: readonly DamagedPlace[]) => void;
 }
@@ -198,7 +196,6 @@ export class Scanner implements ScanService {
     const text = `after ${Math.ceil(durationMs / 1000)} s, the scan of the data ${texts[outcome]}`;
     this.#options.parts.log(outcome === 'passed' ? 'info' : 'warning', text);
     void this.#schedule.note(result);
-    this.#options.onResult?.(result);
   }
 
   async #copies(): Promise<Copies> {

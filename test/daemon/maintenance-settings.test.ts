@@ -5,7 +5,7 @@ import { expect, it } from 'vitest';
 import { loadConfig } from '../../src/config/index.ts';
 import { DRAINED_TAGS } from '../../src/core/model/drain.ts';
 import type { Procedure } from '../../src/core/model/procedure.ts';
-import { keepsCopies } from '../../src/core/slots/logical-slots.ts';
+import { keepsCopies } from '../../src/core/slots/ownership.ts';
 import { Policy } from '../../src/daemon/policy.ts';
 import { folder, MINIMAL } from '../config/files.ts';
 import { cluster } from '../core/observations.ts';

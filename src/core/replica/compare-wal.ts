@@ -111,7 +111,6 @@ export function localHistory(observation: Observed, position: Known<Position>): 
     position,
     control: postgres.control,
     interrupted: postgres.interrupted,
-    failures: memory.failures.length,
     rewindFailed: rewindFailed(memory),
     walGone: isStranded(observation) && upstream.known && lacksWal(upstream.value),
     promotedHere: memory.promotedHere,

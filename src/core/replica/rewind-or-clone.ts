@@ -19,8 +19,7 @@ import { takenBy } from '../timeline/timeline-owner.ts';
 
 export type Rejoin =
   | { readonly how: 'follow'; readonly why: string }
-  /** `discardedBytes` is the amount of local WAL after the point of divergence. */
-  | { readonly how: 'rewind'; readonly why: string; readonly discardedBytes: number | null }
+  | { readonly how: 'rewind'; readonly why: string }
   | { readonly how: 'clone'; readonly why: string }
   | { readonly how: 'wait'; readonly why: string }
   /** Only an operator can help; the data directory stays as it is. */
@@ -30,8 +29,6 @@ export interface LocalHistory {
   readonly position: Known<Position>;
   readonly control: Known<ControlFile>;
   readonly interrupted: InterruptedWork | null;
-  /** The number of failed attempts to rejoin since the last success. */
-  readonly failures: number;
   /** pg_rewind failed, or repeatedly could not begin. */
   readonly rewindFailed: boolean;
   /** The leader has removed the WAL that comes next, and no other source supplies it. */
@@ -121,7 +118,6 @@ export function hiddenDivergence(
 
 interface Divergence {
   readonly why: string;
-  readonly discardedBytes: number | null;
   /** The WAL differs under the same timeline number, which pg_rewind cannot detect (S6). */
   readonly sameNumber: boolean;
 }
@@ -137,7 +133,6 @@ function otherWalOnTimeline(
   if (sameWal !== false) return null;
   return {
     why: `this server accepted writes on timeline ${timeline} as a second primary, or ${name} has lost some: its WAL differs from that of ${name}`,
-    discardedBytes: null,
     sameNumber: true,
   };
 }
@@ -150,7 +145,7 @@ function rememberedDivergence(
 ): Divergence | null {
   if (parted?.timeline !== timeline || (upstream.sameWal === true && !parted.replayed)) return null;
   if (sharedUntil(timeline, upstream) === null) return null;
-  return { why: parted.why, discardedBytes: null, sameNumber: true };
+  return { why: parted.why, sameNumber: true };
 }
 
 /** Another member has reserved the same timeline number, so its WAL differs. */
@@ -167,7 +162,6 @@ function takenTwice(
   const whose = here ? 'this member was promoted' : `this member followed ${origin?.leader}`;
   return {
     why: `${whose} to timeline ${timeline}, which was reserved by ${holder}`,
-    discardedBytes: null,
     sameNumber: true,
   };
 }
@@ -192,7 +186,6 @@ function otherBeginning(
   if (here === there) return null;
   return {
     why: `the local timeline ${timeline} began at ${here}, that of ${upstream.name} at ${there}`,
-    discardedBytes: null,
     sameNumber: true,
   };
 }
@@ -202,14 +195,12 @@ function divergence(position: Position, upstream: UpstreamFacts): Divergence | n
   if (shared === null) {
     return {
       why: `timeline ${position.timeline} is not an ancestor of timeline ${upstream.timeline} of ${upstream.name}`,
-      discardedBytes: null,
       sameNumber: false,
     };
   }
   if (position.lsn <= shared) return null;
   return {
     why: `the local WAL ends at ${at(position)}, ${position.lsn - shared} bytes after ${upstream.name} left timeline ${position.timeline} at ${formatLsn(shared)}`,
-    discardedBytes: position.lsn - shared,
     sameNumber: false,
   };
 }
@@ -243,7 +234,7 @@ function repair(
         why: `${diverged.why}; waiting for the first checkpoint of ${leader.name} after its promotion`,
       };
     }
-    return { how: 'rewind', why: diverged.why, discardedBytes: diverged.discardedBytes };
+    return { how: 'rewind', why: diverged.why };
   }
   const noRewind = !settings.usePgRewind
     ? 'use_pg_rewind is off'

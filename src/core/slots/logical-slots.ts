@@ -15,8 +15,6 @@ import { DETECTS_CONFLICTS, NOT_VERIFIED, OUTDATED } from './logical-plan.ts';
 import { definitionIn } from './lost-slots.ts';
 import { isRemoved, keepsCopies } from './ownership.ts';
 
-export { keepsCopies };
-
 const ANSWERS_SOON = ['running', 'starting', 'restarting'];
 
 /** Null: no logical slot is configured or to be dropped. */

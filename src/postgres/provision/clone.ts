@@ -138,7 +138,7 @@ export async function cloneServer(
   await parts.configuration.restoreCopies();
   parts.instance.learnDirectory(places.dataDir);
   progress('removing what was replaced');
-  await removeLeftovers(places, null, parts.log);
+  await removeLeftovers(places, parts.log);
   if (made === undefined) return 'its rewound data';
   return made !== 'basebackup' && made.fromRepository ? REPOSITORY : undefined;
 }
@@ -488,7 +488,7 @@ async function beside(
   folder: string,
 ): Promise<'done' | 'no space'> {
   const { markers, places, log } = copy.parts;
-  await removeLeftovers(places, null, log);
+  await removeLeftovers(places, log);
   await markers.begin(marker);
   try {
     await fill(copy, marker, folder, async () => await clearBeside(places, folder, marker));

@@ -26,6 +26,7 @@ import {
   makePrivateFolder,
   removeIfThere,
   syncFolder,
+  unlessMissing,
 } from '../../base/files.ts';
 import type { Log } from '../../base/log/log.ts';
 import { removeTree } from '../../base/remove-tree.ts';
@@ -303,20 +304,13 @@ export function isNonClusterEntry(name: string): boolean {
  * removed, because tenure.state_dir may hold other files. A cluster inside an otherwise unusable data directory
  * stays, since it may be the only copy (S7).
  */
-export async function removeLeftovers(
-  places: Places,
-  keep: string | null,
-  log: Log,
-): Promise<void> {
+export async function removeLeftovers(places: Places, log: Log): Promise<void> {
   const bare = !(await exists(join(places.dataDir, 'global')));
   for (const folder of [places.stateDir, places.dataDir]) {
-    const entries = await readdir(folder, { withFileTypes: true }).catch((error: unknown) => {
-      if (isMissing(error)) return [];
-      throw error;
-    });
-    for (const entry of entries) {
+    const entries = await readdir(folder, { withFileTypes: true }).catch(unlessMissing);
+    for (const entry of entries ?? []) {
       const path = join(folder, entry.name);
-      if (!entry.isDirectory() || !isWorkDirectory(entry.name) || path === keep) continue;
+      if (!entry.isDirectory() || !isWorkDirectory(entry.name)) continue;
       if (bare && folder === places.dataDir && (await holdsCluster(path))) continue;
       log('info', `removing ${path}`);
       await removeTree(path);

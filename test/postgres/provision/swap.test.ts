@@ -75,7 +75,7 @@ test('the copy takes the place of the old directory, which is kept until it is r
   expect(await markers.read()).toBeNull();
   expect(await markers.incarnation()).toBe(LIFE);
   expect(readFileSync(join(places.stateDir, `old.${LIFE}`, 'PG_VERSION'), 'utf8')).toBe('old');
-  await removeLeftovers(places, null, () => undefined);
+  await removeLeftovers(places, () => undefined);
   expect(readdirSync(places.stateDir)).toEqual(['incarnation']);
 });
 
@@ -88,7 +88,7 @@ test.each(['beside', 'inside'])(
     fill(copy, 'new');
     mkdirSync(join(copy, 'global'));
     await swapIn(places, markers, { ...MARKER, keepsOld: true }, copy);
-    await removeLeftovers(places, null, () => undefined);
+    await removeLeftovers(places, () => undefined);
     expect(content()).toBe('new');
     expect(await keptData(places)).toEqual([join(parent, `damaged.${LIFE}`)]);
     expect(readFileSync(join(parent, `damaged.${LIFE}`, 'PG_VERSION'), 'utf8')).toBe('damaged');
@@ -188,7 +188,7 @@ test.each(['before it', ...HALF_WAY, 'after it'])(
     expect(readdirSync(dataDir).sort()).toEqual([...names, `old.${LIFE}`].sort());
     expect(readdirSync(old).sort()).toEqual(['PG_VERSION', 'global', 'only-old']);
     expect(await markers.incarnation()).toBe(LIFE);
-    await removeLeftovers(places, null, () => undefined);
+    await removeLeftovers(places, () => undefined);
     expect(readdirSync(dataDir).sort()).toEqual(names);
   },
 );
@@ -210,7 +210,7 @@ test('an old cluster without a replacement is not removed (S7)', async () => {
   const half = `clone.${newIncarnation()}`;
   fill(join(places.dataDir, half), 'half');
   expect(await lostMarker(places)).toBeNull();
-  await removeLeftovers(places, null, () => undefined);
+  await removeLeftovers(places, () => undefined);
   const left = ['PG_VERSION', 'lost+found', `old.${LIFE}`];
   expect(readdirSync(places.dataDir).sort()).toEqual(left);
 });
@@ -222,7 +222,7 @@ test("the source's leftovers in the copy do not block the swap", async () => {
   await finishSwap(places, markers, { ...MARKER, folder: copy, swapping: true });
   expect(content()).toBe('new');
   expect(await markers.read()).toBeNull();
-  await removeLeftovers(places, null, () => undefined);
+  await removeLeftovers(places, () => undefined);
   const names = ['PG_VERSION', 'global', 'lost+found', 'only-new'];
   expect(readdirSync(places.dataDir).sort()).toEqual(names);
 });
@@ -254,7 +254,7 @@ test('only names that Tenure generates are removed from the state directory', as
   }
   const file = `clone.${newIncarnation()}`;
   writeFileSync(join(places.stateDir, file), '');
-  await removeLeftovers(places, null, () => undefined);
+  await removeLeftovers(places, () => undefined);
   expect(readdirSync(places.stateDir).sort()).toEqual([...kept, file].sort());
 });
 

@@ -110,7 +110,7 @@ async function swap(copy: string) {
   } as const;
   await markers.begin(marker);
   const error = await finishSwap(places, markers, marker).then(() => null, String);
-  await removeLeftovers(places, null, () => undefined);
+  await removeLeftovers(places, () => undefined);
   expect(readdirSync(places.dataDir).sort()).toEqual(['base', 'global', 'pg_wal']);
   const data = [...new Set(files.map((file) => readFileSync(join(places.dataDir, file), 'utf8')))];
   return { error, data, marker: await markers.read(), incarnation: await markers.incarnation() };
