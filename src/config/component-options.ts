@@ -6,11 +6,12 @@ import { isObject, type Tree } from '../base/objects.ts';
 import { PATRONI_PROTOCOL_VERSION } from '../base/version.ts';
 import { bracketed } from '../core/model/address.ts';
 import type { WatchdogPolicy } from '../core/model/watchdog.ts';
-import type { BootstrapMethod } from '../postgres/options.ts';
+import type { BootstrapMethod, Credentials as RoleCredentials } from '../postgres/options.ts';
 import type { Config } from './config.ts';
 import { methodOf } from './custom-methods.ts';
 import { defaultRestLogin, type Roles, withDerivedKey } from './defaults.ts';
 import { type Address, addressText, type ListenAddress, parseAddress } from './schema/address.ts';
+import { ROLE_KEYS } from './schema/postgresql.ts';
 import { parseBoolean, settingText, toolOptionList } from './schema/values.ts';
 
 /** The options of the etcd client. */
@@ -203,29 +204,11 @@ function listenText(listen: ListenAddress): string {
   return `${listen.hosts.map(bracketed).join(',')}:${listen.port}`;
 }
 
-const CREDENTIAL_KEYS = [
-  'password',
-  'sslmode',
-  'sslcert',
-  'sslkey',
-  'sslpassword',
-  'sslrootcert',
-  'sslcrl',
-  'sslcrldir',
-  'gssencmode',
-  'channel_binding',
-  'sslnegotiation',
-] as const;
-
-type User = { readonly username: string } & Partial<
-  Readonly<Record<(typeof CREDENTIAL_KEYS)[number], string>>
->;
-
-function credentials(user: Tree & { readonly username: string }): User {
-  const rest = CREDENTIAL_KEYS.filter((key) => user[key] !== undefined);
+function credentials(user: Tree & { readonly username: string }): RoleCredentials {
+  const set = ROLE_KEYS.filter((key) => user[key] !== undefined);
   return {
     username: user.username,
-    ...Object.fromEntries(rest.map((key) => [key, String(user[key])])),
+    ...Object.fromEntries(set.map((key) => [key, String(user[key])])),
   };
 }
 

@@ -4,33 +4,21 @@
  */
 
 import { z } from 'zod';
-import { type DiscardedCommits, discardedCommits } from '../base/discarded-commits.ts';
+import { discardedCommits } from '../base/discarded-commits.ts';
 import { isObject } from '../base/objects.ts';
 import { parseJson } from '../core/model/input-limits.ts';
 import type { PeerFacts } from '../core/model/model.ts';
 import { peerFacts } from '../peers/peers.ts';
-import { type Action, action } from '../protocol/actions.ts';
-import type { DecisionSummary, JobProgress } from '../protocol/cluster-status.ts';
+import { action } from '../protocol/actions.ts';
 import { type PeerChecks, peerChecks } from '../protocol/health-schemas.ts';
-import { type ReceiverStatus, receiverStatus } from '../protocol/notifications.ts';
-import { type Resources, resources } from '../protocol/resources.ts';
+import { receiverStatus } from '../protocol/notifications.ts';
+import type { DeepReadonly } from '../protocol/parsed.ts';
+import { resources } from '../protocol/resources.ts';
 import type { SenderStatistics, Statistics } from '../protocol/statistics.ts';
 import { decisionSummary, jobProgress, lsnBytes, statistics } from '../protocol/status-schemas.ts';
 
 /** The field `monitor` of a report. */
-export interface MonitorFields {
-  /** Of the values from PostgreSQL. */
-  readonly ageMs: number;
-  readonly statistics: Statistics | null;
-  readonly resources?: Resources | undefined;
-  /** Why there are no statistics. */
-  readonly problem: string | null;
-  readonly job: JobProgress | null;
-  readonly decisions: readonly DecisionSummary[];
-  readonly actions?: readonly Action[] | undefined;
-  readonly notifications?: readonly ReceiverStatus[] | undefined;
-  readonly discarded?: readonly DiscardedCommits[] | undefined;
-}
+export type MonitorFields = DeepReadonly<NonNullable<Body['monitor']>>;
 
 export interface Report extends MonitorFields {
   readonly role: string;
@@ -93,10 +81,12 @@ const bodySchema = () =>
     checks: peerChecks().optional().catch(undefined),
     monitor: z
       .object({
+        /** Of the values from PostgreSQL. */
         ageMs: z.int32().nonnegative(),
         statistics: statistics().nullable(),
         // A newer daemon may report kinds that this one does not know.
         resources: resources().optional().catch(undefined),
+        /** Why there are no statistics. */
         problem: z.string().nullable(),
         job: jobProgress().nullable(),
         decisions: z.array(decisionSummary()),

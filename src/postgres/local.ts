@@ -21,7 +21,7 @@ import { toolSessions } from './exec/run.ts';
 import { type ToolName, Tools } from './exec/tools.ts';
 import { type LocalPostgresOptions, parseListen, placesOf } from './options.ts';
 import { databaseOf, type Parts, timeoutsOf, wrongVersion } from './parts.ts';
-import type { ArchiverFacts, HintListener } from './postgres.ts';
+import type { ArchiverFacts, HintListener, SlotChange } from './postgres.ts';
 import {
   type BootstrapOutcome,
   type Postgres,
@@ -65,7 +65,7 @@ import {
   protectedSlots,
   slotsAfterShutdown,
 } from './replication/slot-sync.ts';
-import { changeSlots, type SlotChange } from './replication/slots.ts';
+import { changeSlots } from './replication/slots.ts';
 import { Subscriptions } from './replication/subscriptions.ts';
 import { endSender, setSynchronousNames } from './replication/synchronous.ts';
 import { WaitingCommits } from './replication/waiting-commits.ts';

@@ -100,21 +100,7 @@ export interface LocalPostgresOptions {
 }
 
 /** Every path that this folder touches. */
-export interface Places {
-  readonly dataDir: string;
-  readonly configDir: string;
-  readonly stateDir: string;
-  /** The postgresql.conf that Tenure generates. */
-  readonly conf: string;
-  /** The original postgresql.conf, renamed. */
-  readonly baseConf: string;
-  readonly hba: string;
-  readonly ident: string;
-  readonly standbySignal: string;
-  readonly recoverySignal: string;
-  readonly postmasterPid: string;
-  readonly wal: string;
-}
+export type Places = Readonly<ReturnType<typeof placesOf>>;
 
 export const isDebianConfigDir = (path: string): boolean =>
   /\/etc\/postgresql\/\d+\/[^/]+\/?$/.test(path);
@@ -125,7 +111,7 @@ export const isDebianConfigDir = (path: string): boolean =>
  */
 export const UPGRADED_CONF = 'tenure.conf';
 
-export function placesOf(options: LocalPostgresOptions): Places {
+export function placesOf(options: LocalPostgresOptions) {
   const dataDir = resolve(options.dataDir);
   const configDir = options.configDir ? resolve(options.configDir) : dataDir;
   const word = options.configBaseName ?? 'postgresql';
@@ -136,10 +122,12 @@ export function placesOf(options: LocalPostgresOptions): Places {
     stateDir: options.stateDir
       ? resolve(options.stateDir)
       : join(dirname(dataDir), `${basename(dataDir)}.tenure`),
+    /** The postgresql.conf that Tenure generates. */
     conf:
       isDebianConfigDir(configDir) && existsSync(upgraded)
         ? upgraded
         : join(configDir, `${word}.conf`),
+    /** The original postgresql.conf, renamed. */
     baseConf: join(configDir, `${word}.base.conf`),
     hba: join(configDir, 'pg_hba.conf'),
     ident: join(configDir, 'pg_ident.conf'),

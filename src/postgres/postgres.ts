@@ -7,6 +7,7 @@ import { TimeoutError } from '../base/clock.ts';
 import type { ProcessIdentity } from '../base/proc.ts';
 import type { Activity } from '../core/model/activity.ts';
 import type { Backup } from '../core/model/backup.ts';
+import type { LogicalSlotsChange } from '../core/model/logical-slots.ts';
 import type {
   JobStage,
   PostgresFacts,
@@ -17,6 +18,14 @@ import type {
 } from '../core/model/model.ts';
 import type { KeptSlot } from '../core/model/settings.ts';
 import type { CustomMethod, ToolOptions } from './options.ts';
+
+export interface SlotChange extends LogicalSlotsChange {
+  readonly create: readonly string[];
+  readonly drop: readonly string[];
+  readonly renew?: readonly string[];
+  /** Target LSNs by slot name. */
+  readonly advance: Readonly<Record<string, number>>;
+}
 
 /** The server's effective configuration, merged from the dynamic and the local configuration. */
 export interface ServerSettings {
@@ -363,12 +372,7 @@ export interface Postgres {
   rewind(from: Upstream, progress: Progress, signal?: AbortSignal): Promise<void>;
 
   /** Creates, drops (if inactive), recreates and advances physical slots on the local server. */
-  slots(change: {
-    readonly create: readonly string[];
-    readonly drop: readonly string[];
-    readonly renew?: readonly string[];
-    readonly advance: Readonly<Record<string, number>>;
-  }): Promise<void>;
+  slots(change: SlotChange): Promise<void>;
 
   /**
    * Sets synchronous_standby_names (null: the operator's value) and waits until every server process uses it. Returns

@@ -1,8 +1,10 @@
 /** `PATRONI_*` and `TENURE_*` variables, which override the file (C-6.1). `TENURE_*` takes precedence. */
+
 import type { Tree } from '../../base/objects.ts';
 import { TOO_DEEP } from '../../core/model/input-limits.ts';
 import { ConfigError } from '../errors.ts';
 import { overlay } from '../merge.ts';
+import { ROLE_KEYS } from '../schema/postgresql.ts';
 import { type Environment, withFileVariables } from './file-variables.ts';
 import { parseYaml } from './yaml.ts';
 
@@ -26,20 +28,6 @@ const BINARIES = [
   'POSTGRES',
   'PG_ISREADY',
   'PG_REWIND',
-];
-const USER = [
-  'USERNAME',
-  'PASSWORD',
-  'SSLMODE',
-  'SSLCERT',
-  'SSLKEY',
-  'SSLPASSWORD',
-  'SSLROOTCERT',
-  'SSLCRL',
-  'SSLCRLDIR',
-  'GSSENCMODE',
-  'CHANNEL_BINDING',
-  'SSLNEGOTIATION',
 ];
 const LOG = [
   'TYPE',
@@ -99,7 +87,8 @@ function targets(): Map<string, Target> {
     names: readonly string[],
     kind: Kind = 'text',
   ): void => {
-    for (const name of names) map.set(`${prefix}${name}`, [[...section, name.toLowerCase()], kind]);
+    for (const name of names)
+      map.set(`${prefix}${name.toUpperCase()}`, [[...section, name.toLowerCase()], kind]);
   };
   add([], '', ['NAME', 'NAMESPACE', 'SCOPE', 'THREAD_POOL_SIZE', 'THREAD_STACK_SIZE']);
   add(['log'], 'LOG_', LOG);
@@ -116,7 +105,7 @@ function targets(): Map<string, Target> {
   add(['postgresql'], 'POSTGRESQL_', POSTGRESQL);
   add(['postgresql', 'bin_name'], 'POSTGRESQL_BIN_', BINARIES);
   for (const role of ['superuser', 'replication', 'rewind']) {
-    add(['postgresql', 'authentication', role], `${role.toUpperCase()}_`, USER);
+    add(['postgresql', 'authentication', role], `${role.toUpperCase()}_`, ROLE_KEYS);
   }
   add(['etcd3'], 'ETCD3_', ETCD3);
   add(['etcd3'], 'ETCD3_', ['HOSTS'], 'list');

@@ -52,6 +52,9 @@ export const authenticationSchema = z
   )
   .meta({ description: 'Roles that the daemon creates at bootstrap and connects as.' });
 
+/** The keys of one role: its name, its password, and libpq's connection parameters. */
+export const ROLE_KEYS = Object.keys(authenticationSchema.shape.replication.shape);
+
 const binaryNames = z
   .looseObject(
     {

@@ -1,19 +1,10 @@
 /** Manages the local server's physical replication slots. */
 import { escapeLiteral } from 'pg';
 import { messageOf } from '../../base/errors.ts';
-import type { LogicalSlotsChange } from '../../core/model/logical-slots.ts';
 import { formatLsn } from '../../core/model/lsn.ts';
-import { PostgresError } from '../postgres.ts';
+import { PostgresError, type SlotChange } from '../postgres.ts';
 import { SLOTS } from '../sql/lock-free-views.ts';
 import type { Session } from '../sql/session.ts';
-
-export interface SlotChange extends LogicalSlotsChange {
-  readonly create: readonly string[];
-  readonly drop: readonly string[];
-  readonly renew?: readonly string[];
-  /** Target LSNs by slot name. */
-  readonly advance: Readonly<Record<string, number>>;
-}
 
 const TIMEOUT_MS = 2000;
 

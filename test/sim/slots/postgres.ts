@@ -2,13 +2,13 @@
 import type { Clock } from '../../../src/base/clock.ts';
 import type { PostgresFacts, SlotsOnDisk, Upstream } from '../../../src/core/model/model.ts';
 import { isLasting } from '../../../src/core/slots/consumer-slots.ts';
+import type { SlotChange } from '../../../src/postgres/postgres.ts';
 import {
   type HintListener,
   NotBegun,
   type Postgres,
   type ServerSettings,
 } from '../../../src/postgres/postgres.ts';
-import type { SlotChange } from '../../../src/postgres/replication/slots.ts';
 import { SimPostgres } from '../postgres/local.ts';
 import type { DaemonProcess } from '../process.ts';
 import type { Machine, World } from '../world.ts';

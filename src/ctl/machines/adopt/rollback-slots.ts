@@ -1,20 +1,16 @@
 /** The primary's replication slots that would not survive a rollback. */
+
 import type { Tree } from '../../../base/objects.ts';
 import type { Config } from '../../../config/config.ts';
 import { effectiveSettings } from '../../../config/effective.ts';
 import { slotName } from '../../../core/model/names.ts';
+import type { SlotRow } from '../../../core/slots/logical-plan.ts';
 import { isIgnored, isRemoved } from '../../../core/slots/ownership.ts';
 import type { Snapshot } from '../../../machines/cluster.ts';
 import { localSql, remoteSql } from '../../../machines/postgres/sql.ts';
 import type { Machine } from '../../../machines/settings.ts';
 
-export interface Slot {
-  readonly name: string;
-  readonly type: string;
-  readonly database: string | null;
-  readonly plugin: string | null;
-  readonly active: boolean;
-}
+export type Slot = Pick<SlotRow, 'name' | 'type' | 'database' | 'plugin' | 'active'>;
 
 /** @throws Error the leader cannot be asked. That is never read as a primary without slots (rule S4). */
 export async function readSlots(
