@@ -9,7 +9,6 @@ import type { ClusterView } from '../core/model/model.ts';
 import { ETCD_DISK } from '../protocol/machine-services.ts';
 import { drainedKey } from '../store/codec/drained-keys.ts';
 import { type Keys, keysOf, memberKey } from '../store/codec/keys.ts';
-import { machinesKey, removedKey, secretsKey } from '../store/codec/machine-keys.ts';
 import { decodeView } from '../store/codec/view.ts';
 import { EtcdAdmin, type EtcdMember, type EtcdReading } from '../store/etcd/admin.ts';
 import type { KeyValue } from '../store/keyvalue.ts';
@@ -88,11 +87,11 @@ export class Cluster {
       revision,
       members: listed,
     } = own ? await this.#readOwnEtcd() : await this.etcd.read(this.prefix, false);
-    const stored = kvs.find(({ key }) => key === machinesKey(this.#keys));
+    const stored = kvs.find(({ key }) => key === this.#keys.machines);
     const registry = stored
       ? registrySchema.safeParse(parseJson(stored.value)).data
       : EMPTY_REGISTRY;
-    if (registry === undefined) throw new Error(`the key ${machinesKey(this.#keys)} is invalid`);
+    if (registry === undefined) throw new Error(`the key ${this.#keys.machines} is invalid`);
     const members = listed.map((member) => ({
       ...member,
       address: hostOf(member.peerUrl),
@@ -107,7 +106,7 @@ export class Cluster {
       kvs,
       registry,
       registryRevision: stored?.modRevision ?? 0,
-      secrets: kvs.find(({ key }) => key === secretsKey(this.#keys)),
+      secrets: kvs.find(({ key }) => key === this.#keys.secrets),
       members,
       voters,
       membership: JSON.stringify([servers, voters]),
@@ -119,7 +118,7 @@ export class Cluster {
     change: (snapshot: Snapshot) => Registry | Promise<Registry>,
     also?: (snapshot: Snapshot) => Record<string, string | null>,
   ): Promise<Snapshot> {
-    const [machines, removed] = [machinesKey(this.#keys), removedKey(this.#keys)];
+    const [machines, removed] = [this.#keys.machines, this.#keys.removed];
     for (let attempt = 0; attempt < UPDATE_ATTEMPTS; attempt++) {
       const snapshot = await this.read();
       const registry = await change(snapshot);
@@ -145,7 +144,7 @@ export class Cluster {
     const { registry, registryRevision } = await this.read();
     if (!vacated(registry, 'name').includes(name)) return;
     const deletion = { [memberKey(this.#keys, name)]: null };
-    await this.etcd.replace(machinesKey(this.#keys), registryRevision, deletion);
+    await this.etcd.replace(this.#keys.machines, registryRevision, deletion);
   }
 
   /** Asks every etcd member for its state, and the machines without a member whether they could run one. */
@@ -203,7 +202,7 @@ export class Cluster {
       .update(`${only.peerUrl}tenure-${scope}`)
       .digest()
       .readBigUInt64BE();
-    const stored = kvs.find(({ key }) => key === machinesKey(this.#keys))?.value ?? '';
+    const stored = kvs.find(({ key }) => key === this.#keys.machines)?.value ?? '';
     const { machines, removed } =
       registrySchema.safeParse(parseJson(stored)).data ?? EMPTY_REGISTRY;
     if (String(id) === only.id && ![...machines, ...removed].some((one) => one.address === address))

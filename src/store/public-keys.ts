@@ -2,7 +2,7 @@
 import type { PublicKeys } from '../protocol/public-keys.ts';
 import { drainedKey } from './codec/drained-keys.ts';
 import { keysOf, memberName } from './codec/keys.ts';
-import { decodeMachines, machinesKey } from './codec/machine-keys.ts';
+import { decodeMachines } from './codec/machine-keys.ts';
 import type { KeyValueStore } from './keyvalue.ts';
 
 /** A request may wait for two reads, and `tenurectl` waits 5 s. */
@@ -47,7 +47,7 @@ export async function readPublicKeys(
     PUBLIC.some((name) => keys[name] === key);
   // The registry also holds the hashes of join tokens.
   const addresses = kvs
-    .filter(({ key }) => key === machinesKey(keys))
+    .filter(({ key }) => key === keys.machines)
     .map((kv) => {
       const { machineAddresses, otherSite } = decodeMachines(kv);
       const machines = machineAddresses?.map((address) => ({ address }));

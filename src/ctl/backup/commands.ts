@@ -31,7 +31,6 @@ import { isDrill } from '../../core/model/settings.ts';
 import { NoClusterName } from '../../procedures/errors.ts';
 import type { Terminal } from '../../procedures/terminal.ts';
 import { type Keys, keysOf } from '../../store/codec/keys.ts';
-import { machinesKey, removedKey, secretsKey } from '../../store/codec/machine-keys.ts';
 import { EtcdKeyValueStore } from '../../store/etcd/etcd.ts';
 import type {
   BackupCommands,
@@ -166,7 +165,7 @@ export class Commands implements BackupCommands {
     await withRepository(config, options.repo === '2' ? 2 : 1, async (tool, used) => {
       const [etcd, keys] = this.#etcd(config.scope);
       // tenure-machine writes these again after `tenurectl remove`.
-      const ofMachines = [machinesKey(keys), removedKey(keys), secretsKey(keys)];
+      const ofMachines = [keys.machines, keys.removed, keys.secrets];
       const { kvs } = await etcd.range(keys.prefix, { timeoutMs: ETCD_MS });
       if (kvs.some(({ key }) => !ofMachines.includes(key)))
         throw new Error(

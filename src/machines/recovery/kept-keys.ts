@@ -7,7 +7,6 @@ import { MOVE_AWAY, readJson, writeJson } from '../../base/json-file.ts';
 import { parseJson } from '../../core/model/input-limits.ts';
 import type { ClusterView } from '../../core/model/model.ts';
 import { keysOf } from '../../store/codec/keys.ts';
-import { machinesKey } from '../../store/codec/machine-keys.ts';
 import { decodeView } from '../../store/codec/view.ts';
 import type { KeyValue } from '../../store/keyvalue.ts';
 import { NAMESPACE, type Snapshot } from '../cluster.ts';
@@ -36,8 +35,7 @@ export function viewOf(scope: string, values: Values): ClusterView {
 }
 
 export function registryOf(scope: string, values: Values): Registry | undefined {
-  return registrySchema.safeParse(parseJson(values[machinesKey(keysOf(NAMESPACE, scope))] ?? ''))
-    .data;
+  return registrySchema.safeParse(parseJson(values[keysOf(NAMESPACE, scope).machines] ?? '')).data;
 }
 
 export const newestFirst = (a: KeptKeys, b: KeptKeys): number =>

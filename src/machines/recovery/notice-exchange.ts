@@ -4,7 +4,6 @@ import { bodyOf, exchange } from '../../base/net/http.ts';
 import { loadClientFile } from '../../config/client.ts';
 import { parseJson } from '../../core/model/input-limits.ts';
 import { keysOf } from '../../store/codec/keys.ts';
-import { machinesKey } from '../../store/codec/machine-keys.ts';
 import { EtcdAdmin } from '../../store/etcd/admin.ts';
 import { NO_NAMES } from '../../store/etcd/endpoint.ts';
 import { httpsUrl } from '../layout.ts';
@@ -61,7 +60,7 @@ export async function readEtcdAt(
     using etcd = new EtcdAdmin({ ...store, urls: [httpsUrl(address, ports.etcdClient)] }, clock);
     const { kvs } = await etcd.read(keys.prefix, false);
     return {
-      notices: parseNotices(kvs.find(({ key }) => key === machinesKey(keys))?.value ?? ''),
+      notices: parseNotices(kvs.find(({ key }) => key === keys.machines)?.value ?? ''),
       hasElected: kvs.some(({ key }) => key === keys.elected),
     };
   } catch {

@@ -1,7 +1,6 @@
 /** Reads and changes the key `tenure/secrets`. Only database machines can, because it takes a CA's private key. */
 import { readFile } from 'node:fs/promises';
 import { readIfThere } from '../../base/files.ts';
-import { secretsKey } from '../../store/codec/machine-keys.ts';
 import { type Cluster, keysOfMachine, type Snapshot } from '../cluster.ts';
 import type { Layout } from '../layout.ts';
 import { nextLayout } from '../tls/authority-files.ts';
@@ -56,7 +55,7 @@ export async function updateSecrets(
   newCaKey?: string,
 ): Promise<Secrets> {
   const { layout } = cluster.machine;
-  const key = secretsKey(keysOfMachine(cluster.machine));
+  const key = keysOfMachine(cluster.machine).secrets;
   for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
     const snapshot = await cluster.read();
     const { secrets, stored, caKey } = await openSecrets(layout, snapshot);

@@ -3,7 +3,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { clock } from '../../base/clock.ts';
 import type { Tree } from '../../base/objects.ts';
-import { machinesKey } from '../../store/codec/machine-keys.ts';
 import { type Cluster, keysOfMachine, type Snapshot } from '../cluster.ts';
 import type { Site } from './record.ts';
 import {
@@ -61,16 +60,16 @@ export async function changeRole(
       : [];
     const values = {
       ...(changesConfig && { [keys.config]: newConfig }),
-      [machinesKey(keys)]: newRegistry,
+      [keys.machines]: newRegistry,
       ...Object.fromEntries(abandoned.map((key) => [key, null])),
     };
     const ofConfig = [keys.config, view.config.modRevision] as const;
-    const ofRegistry = [machinesKey(keys), registryRevision] as const;
+    const ofRegistry = [keys.machines, registryRevision] as const;
     // If etcd does not answer the write, the first key shows whether it took effect. That key must therefore change.
     const [first, second] = changesConfig ? [ofConfig, ofRegistry] : [ofRegistry, ofConfig];
     if (await cluster.etcd.replace(first[0], first[1], values, [second])) return taken;
   }
-  throw new Error(`the keys ${keys.config} and ${machinesKey(keys)} keep changing; try again`);
+  throw new Error(`the keys ${keys.config} and ${keys.machines} keep changing; try again`);
 }
 
 /** `change` runs again if another writer was faster. @returns whether `/config` changed */

@@ -4,7 +4,7 @@ import { type HealthLists, MAX_SILENCE_TEXT, MAX_SILENCES } from '../../core/mod
 import type { ClusterView } from '../../core/model/model.ts';
 import type { KeyValue } from '../keyvalue.ts';
 import type { Keys } from './keys.ts';
-import { decodeRemoved, removedKey } from './machine-keys.ts';
+import { decodeRemoved } from './machine-keys.ts';
 import type { Report } from './problems.ts';
 import { recordDecoder } from './record-key.ts';
 
@@ -47,7 +47,7 @@ export function decodeHealthLists(
 ): Pick<ClusterView, 'expected' | 'silences' | 'removedMembers'> {
   const expected = decodeExpected(...at(keys.expected));
   const silences = decodeSilences(...at(keys.silences));
-  const machines = decodeRemoved(...at(removedKey(keys)));
+  const machines = decodeRemoved(...at(keys.removed));
   const removedMembers = [...(machines.removedMembers ?? []), ...(expected?.removed ?? [])];
   return {
     ...(expected && { expected }),

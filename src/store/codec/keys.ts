@@ -57,6 +57,12 @@ export function keysOf(namespace: string, scope: string) {
     silences: `${base}/tenure/silences`,
     /** The name of the member that is bootstrapping while `initialize` is empty. */
     bootstrap: `${base}/tenure/bootstrap`,
+    /** The machines and join tokens. A daemon reads only the names, the addresses, the phase of an adoption and the other site. */
+    machines: `${base}/tenure/machines`,
+    /** The names of the members that `tenurectl member remove` took out. */
+    removed: `${base}/tenure/removed`,
+    /** The encrypted values of `tenurectl secret`. No daemon reads it. */
+    secrets: `${base}/tenure/secrets`,
   };
 }
 

@@ -1,26 +1,10 @@
-/** The keys of a cluster that `tenurectl init` set up. */
+/** Decodes the keys of a cluster that `tenurectl init` set up. */
 
 import { isObject, valueAt } from '../../base/objects.ts';
 import { parseJson } from '../../core/model/input-limits.ts';
 import type { ClusterView } from '../../core/model/model.ts';
 import type { KeyValue } from '../keyvalue.ts';
-import type { Keys } from './keys.ts';
 import type { Report } from './problems.ts';
-
-/** The machines and join tokens. A daemon reads only the names, the addresses, the phase of an adoption and the other site. */
-export function machinesKey({ base }: Keys): string {
-  return `${base}/tenure/machines`;
-}
-
-/** The names of the members that `tenurectl member remove` took out. */
-export function removedKey({ base }: Keys): string {
-  return `${base}/tenure/removed`;
-}
-
-/** The encrypted values of `tenurectl secret`. No daemon reads it. */
-export function secretsKey({ base }: Keys): string {
-  return `${base}/tenure/secrets`;
-}
 
 export function decodeRemoved(
   kv: KeyValue | undefined,

@@ -1,9 +1,6 @@
 /** The format of `tenure/restore`. */
 import { z } from 'zod';
-import type { ClusterView } from '../../core/model/model.ts';
 import { RESTORE_PHASES, type RestoreRecord } from '../../core/model/restore.ts';
-import type { KeyValue } from '../keyvalue.ts';
-import type { Report } from './problems.ts';
 import { recordDecoder } from './record-key.ts';
 
 /** Null: it is not a restore. Unknown fields are dropped. */
@@ -54,12 +51,4 @@ export function parseRestore(value: unknown): RestoreRecord | null {
   return schema.safeParse(value).data ?? null;
 }
 
-const decode = recordDecoder(parseRestore, 'the record of a restore in place');
-
-export function decodeRestore(
-  kv: KeyValue | undefined,
-  report: Report,
-): Pick<ClusterView, 'restore'> {
-  const restore = decode(kv, report);
-  return restore === undefined ? {} : { restore };
-}
+export const decodeRestore = recordDecoder(parseRestore, 'the record of a restore in place');

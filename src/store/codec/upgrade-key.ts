@@ -1,9 +1,6 @@
 /** The format of `tenure/upgrade`. */
 import { z } from 'zod';
-import type { ClusterView } from '../../core/model/model.ts';
 import { UPGRADE_PHASES, type UpgradeRecord } from '../../core/model/upgrade.ts';
-import type { KeyValue } from '../keyvalue.ts';
-import type { Report } from './problems.ts';
 import { recordDecoder } from './record-key.ts';
 
 /** Null: it is not an upgrade. Unknown fields are dropped. */
@@ -40,12 +37,4 @@ export function parseUpgrade(value: unknown): UpgradeRecord | null {
   return schema.safeParse(value).data ?? null;
 }
 
-const decode = recordDecoder(parseUpgrade, 'the record of a major upgrade');
-
-export function decodeUpgrade(
-  kv: KeyValue | undefined,
-  report: Report,
-): Pick<ClusterView, 'upgrade'> {
-  const upgrade = decode(kv, report);
-  return upgrade === undefined ? {} : { upgrade };
-}
+export const decodeUpgrade = recordDecoder(parseUpgrade, 'the record of a major upgrade');

@@ -22,7 +22,7 @@ import { decodeDrained } from './drained-keys.ts';
 import { decodeHealthLists } from './health-lists.ts';
 import { deepFreeze } from './json.ts';
 import { type Keys, memberName } from './keys.ts';
-import { decodeMachines, machinesKey } from './machine-keys.ts';
+import { decodeMachines } from './machine-keys.ts';
 import { decodeMember } from './members.ts';
 import { Problems, type Report } from './problems.ts';
 import { decodeProcedure } from './procedure-key.ts';
@@ -67,6 +67,8 @@ export function decodeView(
   const at = (key: string): [KeyValue | undefined, Report] => [found.get(key), problems.about(key)];
   const [initialize, reportInitialize] = at(keys.initialize);
   const owner = found.get(keys.bootstrap)?.value ?? null;
+  const upgrade = decodeUpgrade(...at(keys.upgrade));
+  const restore = decodeRestore(...at(keys.restore));
   const decoded = deepFreeze({
     revision,
     initialize: decodeInitialize(initialize, owner, reportInitialize),
@@ -93,11 +95,11 @@ export function decodeView(
     unconfirmed: decodeUnconfirmed(...at(keys.unconfirmed)),
     ...decodeTakeoverKeys(keys, kvs, problems),
     ...decodeHealthLists(keys, at),
-    ...decodeMachines(found.get(machinesKey(keys))),
+    ...decodeMachines(found.get(keys.machines)),
     ...decodeDrained(keys, kvs),
     ...decodeProcedure(...at(keys.procedure), found.get(keys.heartbeat)),
-    ...decodeUpgrade(...at(keys.upgrade)),
-    ...decodeRestore(...at(keys.restore)),
+    ...(upgrade && { upgrade }),
+    ...(restore && { restore }),
     // This must come last, after all decoders have reported.
     problems: [...(wentBack === null ? [] : [wentBack]), ...problems.lines()],
   });

@@ -26,7 +26,6 @@ import { findMachine, readMachine } from '../../../machines/settings.ts';
 import { canRename } from '../../../machines/system/folders.ts';
 import { GATE_LINK } from '../../../postgres/conf/conffile.ts';
 import { type Awaited, runSteps, type Step, waitFor } from '../../../procedures/step-list.ts';
-import { machinesKey, removedKey, secretsKey } from '../../../store/codec/machine-keys.ts';
 import type { AdoptOptions } from '../arguments.ts';
 import { asideName, move, setFilesAside } from '../leave/files.ts';
 import { stopper } from '../leave/processes.ts';
@@ -135,10 +134,10 @@ async function leaveExternalEtcd(cluster: Cluster): Promise<void> {
   if (registry.machines.length > 0) return;
   const keys = keysOfMachine(machine);
   const added = machine.cluster.former?.shared_keys
-    ? [machinesKey, removedKey, secretsKey].map((keyOf) => keyOf(keys))
+    ? [keys.machines, keys.removed, keys.secrets]
     : kvs.map(({ key }) => key);
   await cluster.etcd.replace(
-    machinesKey(keys),
+    keys.machines,
     registryRevision,
     Object.fromEntries(added.map((key) => [key, null])),
   );

@@ -20,7 +20,6 @@ import { STOPPED_SECTION } from '../../../machines/sites/link-keys.ts';
 import { encodeFailover, encodeStatus } from '../../../store/codec/codecs.ts';
 import { drainedKey } from '../../../store/codec/drained-keys.ts';
 import { keysOf } from '../../../store/codec/keys.ts';
-import { machinesKey, removedKey } from '../../../store/codec/machine-keys.ts';
 import { encodeReservations } from '../../../store/codec/tenure-keys.ts';
 import { endsProcedure, newRestore, newUpgrade } from './open-changes.ts';
 import { systemOf } from './plan.ts';
@@ -80,8 +79,8 @@ export function newKeys(plan: Plan, notice: Signed): Record<string, string> {
     [keys.failover]: failoverTo(own.name),
     // Keeps the member a standby until the command has seen it replay the archive.
     [drainedKey(keys, own.name)]: JSON.stringify({ recovering: true }),
-    [machinesKey(keys)]: JSON.stringify(registry),
-    [removedKey(keys)]: JSON.stringify(vacated(registry, 'name')),
+    [keys.machines]: JSON.stringify(registry),
+    [keys.removed]: JSON.stringify(vacated(registry, 'name')),
   };
 }
 
