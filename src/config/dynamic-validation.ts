@@ -1,7 +1,7 @@
 /** Validates a change to `/config` before it is written, so that the caller gets the errors. */
 
 import * as z from 'zod';
-import { isObject, type Tree } from '../base/objects.ts';
+import { isObject, type Tree, valueAt } from '../base/objects.ts';
 import { MAX_BYTES, TOO_LARGE } from '../core/model/input-limits.ts';
 import { asksForStandbyCluster } from '../core/model/settings.ts';
 import { textOf } from '../core/model/text.ts';
@@ -142,13 +142,7 @@ function faultsOf(
     if (parsed.success) return [];
     const issue = parsed.error.issues[0];
     const path = [...at, key, ...(issue?.path ?? [])];
-    const found = (issue?.path ?? []).reduce<unknown>(
-      (inner, part) =>
-        typeof inner === 'object' && inner !== null
-          ? (inner as Readonly<Record<PropertyKey, unknown>>)[part]
-          : undefined,
-      value,
-    );
+    const found = valueAt(value, issue?.path ?? []);
     return [fault(path, found, issue?.message ?? 'something else')];
   });
 }

@@ -122,6 +122,13 @@ export function decision(
   return { rule, why, steps, wakeInMs };
 }
 
+export function endOrphans(observation: Observation, rule: RuleId): Decision | null {
+  const { postmaster, orphans } = observation.postgres;
+  if (postmaster.kind !== 'none' || orphans === 0) return null;
+  const why = `killing ${orphans} processes that outlived their postmaster and may still acknowledge commits`;
+  return decision(observation, rule, why, [{ do: 'killOrphans' }], 0);
+}
+
 /** PostgreSQL is known to be running and in recovery. */
 export function runsAsStandby(situation: Situation): boolean {
   return (

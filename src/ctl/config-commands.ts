@@ -6,6 +6,7 @@ import { messageOf } from '../base/errors.ts';
 import { isObject, type Tree, valueAt } from '../base/objects.ts';
 import { readable } from '../base/users/kept-files.ts';
 import { accessFaults } from '../config/access.ts';
+import { withLeaf } from '../config/leaves.ts';
 import { isTooDeep, MAX_DEPTH, TOO_DEEP } from '../core/model/input-limits.ts';
 import type { ClusterView } from '../core/model/model.ts';
 import { SLOT_KEYS } from '../core/model/settings.ts';
@@ -326,7 +327,7 @@ function withItem(values: Tree, edit: (typeof LIST_EDITS)[number], pair: string)
   if (keys.length >= MAX_DEPTH) throw new CtlError(`${keys[0]} would be ${TOO_DEEP}`);
   const managed = valueAt(values, ['postgresql', 'pg_hba']) !== undefined;
   const list = valueAt(values, keys) ?? undefined;
-  return withValue(values, keys, editedList({ key, list, managed }, edit, item));
+  return withLeaf(values, keys, editedList({ key, list, managed }, edit, item));
 }
 
 /** Permanent slots that are named without a value. */
@@ -363,19 +364,11 @@ function withPair(values: Tree, pair: string, parse: EditTools['parse']): Tree {
   const { [key]: value = null } = parse(`${JSON.stringify(key)}: ${text}`, path);
   if (keys.length > MAX_DEPTH || isTooDeep(value, MAX_DEPTH - keys.length))
     throw new CtlError(`${keys[0]} would be ${TOO_DEEP}`);
-  return withValue(values, keys, value);
+  return withLeaf(values, keys, value ?? undefined);
 }
 
 /** Names of PostgreSQL's parameters may have dots. */
 function keysOf(path: string): readonly string[] {
   const [, parameter] = /^postgresql\.parameters\.(.+)$/.exec(path) ?? [];
   return parameter === undefined ? path.split('.') : ['postgresql', 'parameters', parameter];
-}
-
-function withValue(values: Tree, [key = '', ...rest]: readonly string[], value: unknown): Tree {
-  const { [key]: old, ...others } = values;
-  if (rest.length === 0) return value === null ? others : { ...values, [key]: value };
-  const below = typeof old === 'object' && old !== null && !Array.isArray(old) ? old : {};
-  const inside = withValue(below as Tree, rest, value);
-  return Object.keys(inside).length === 0 ? others : { ...values, [key]: inside };
 }

@@ -1,7 +1,9 @@
 /** The output formats of `-f`: a table, tsv, json and yaml (C-7.1). */
+
 import { Option } from 'commander';
 import { Document, visit } from 'yaml';
 import type { Terminal } from '../procedures/terminal.ts';
+import { compactJson } from '../store/codec/json.ts';
 import { type Column, table } from './table.ts';
 
 export const FORMATS = ['pretty', 'tsv', 'json', 'yaml', 'yml'] as const;
@@ -34,10 +36,7 @@ export function jsonText(value: unknown): string {
     const entries = Object.entries(value).map(([key, of]) => `${jsonText(key)}: ${jsonText(of)}`);
     return `{${entries.join(', ')}}`;
   }
-  return JSON.stringify(value ?? null).replace(
-    /[\u007f-\uffff]/g,
-    (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
-  );
+  return compactJson(value ?? null);
 }
 
 function tsvCell(text: string): string {

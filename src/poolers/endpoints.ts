@@ -1,6 +1,5 @@
 /** Resolves the configured URLs to PgBouncer processes: one for each address of a host name. */
 
-import type { LookupFunction } from 'node:net';
 import { attempt } from '../base/attempt.ts';
 import type { Clock } from '../base/clock.ts';
 import { names } from '../base/net/dns.ts';
@@ -9,14 +8,16 @@ import { hostPort } from '../core/model/address.ts';
 import type { PoolerReport } from '../protocol/poolers.ts';
 import { COMMAND_MS, type Endpoint } from './pgbouncer.ts';
 
+type Resolver = Pick<typeof names, 'addressesOf'>;
+
 export async function resolveEndpoints(
   clock: Clock,
   urls: readonly PoolerUrl[],
-  lookup: LookupFunction = names.lookup,
+  dns: Resolver = names,
 ): Promise<PoolerReport<Endpoint>[]> {
   const resolved = await Promise.all(
     urls.map(async (url): Promise<PoolerReport<Endpoint>[]> => {
-      const hosts = await attempt(clock, COMMAND_MS, 'DNS', addressesOf(url.host, lookup));
+      const hosts = await attempt(clock, COMMAND_MS, 'DNS', addressesOf(url.host, dns));
       if (!hosts.known) return [{ address: addressOf(url), result: hosts }];
       return hosts.value.map((host) => {
         const address = addressOf({ host, port: url.port });
@@ -43,14 +44,10 @@ export function isLocal(host: string): boolean {
   return /^(\/|127\.|::1$|localhost$)/.test(host);
 }
 
-function addressesOf(host: string, lookup: LookupFunction): Promise<string[]> {
-  if (host.startsWith('/')) return Promise.resolve([host]);
-  return new Promise((resolve, reject) => {
-    lookup(host, { all: true }, (error, found) => {
-      if (error !== null || !Array.isArray(found)) return reject(error);
-      // A host with both families runs one pooler, not two.
-      const ipv4 = found.filter(({ family }) => family === 4);
-      resolve((ipv4.length > 0 ? ipv4 : found).map(({ address }) => address));
-    });
-  });
+async function addressesOf(host: string, dns: Resolver): Promise<string[]> {
+  if (host.startsWith('/')) return [host];
+  const found = await dns.addressesOf(host);
+  // A host with both families runs one pooler, not two.
+  const ipv4 = found.filter(({ family }) => family === 4);
+  return (ipv4.length > 0 ? ipv4 : found).map(({ address }) => address);
 }

@@ -14,7 +14,10 @@ it('finds each pooler behind a name once, and reports a name that does not resol
   const found = await resolveEndpoints(
     new RealClock(),
     ['pods', 'alias', 'gone'].map((host) => ({ ...url, host })),
-    (host, _options, answer) => answer(host === 'gone' ? new Error('ENOTFOUND') : null, pods),
+    {
+      addressesOf: async (host) =>
+        host === 'gone' ? Promise.reject(new Error('ENOTFOUND')) : pods,
+    },
   );
   expect(found.map(({ address, result }) => `${address} ${result.known}`)).toEqual([
     '127.0.0.2:1 true',

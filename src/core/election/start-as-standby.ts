@@ -4,7 +4,7 @@ import { backoffAfterEarlyExits } from '../memory/crash-loop.ts';
 import { validHandover } from '../memory/last-leader.ts';
 import type { Decision } from '../model/model.ts';
 import { awaitsSuccessor, pauseAfterFailure } from '../replica/bootstrap.ts';
-import { decision, leaderlessMs, type Situation } from '../situation.ts';
+import { decision, endOrphans, leaderlessMs, type Situation } from '../situation.ts';
 import { activeSync } from '../sync/eligibility.ts';
 import { mayRaceAfterManualPromotion } from '../timeline/manual-promotion.ts';
 import { awaitsNamedCandidate } from './candidates.ts';
@@ -15,15 +15,7 @@ const SOON_MS = 250;
 const LEADERLESS_PAUSE_MS = 5000;
 
 export function killOrphansBeforeStart({ observation }: Situation): Decision | null {
-  if (observation.postgres.postmaster.kind !== 'none' || observation.postgres.orphans === 0)
-    return null;
-  return decision(
-    observation,
-    'campaign.end-orphans',
-    `killing ${observation.postgres.orphans} processes that outlived their postmaster and may still acknowledge commits`,
-    [{ do: 'killOrphans' }],
-    0,
-  );
+  return endOrphans(observation, 'campaign.end-orphans');
 }
 
 /** Without the leader key PostgreSQL is only ever started as a standby, even if it was a primary (field D13). */

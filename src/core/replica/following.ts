@@ -11,6 +11,7 @@ import type { RuleId } from '../model/rules.ts';
 import { standbyLsn } from '../model/wal-position.ts';
 import {
   decision,
+  endOrphans,
   type Rule,
   runsAsPrimary,
   runsAsStandby,
@@ -71,19 +72,7 @@ function demote(situation: Situation): Decision | null {
 }
 
 function killOrphans({ observation, otherLeader }: Situation): Decision | null {
-  if (
-    otherLeader === null ||
-    observation.postgres.postmaster.kind !== 'none' ||
-    observation.postgres.orphans === 0
-  )
-    return null;
-  return decision(
-    observation,
-    'follow.end-orphans',
-    `killing ${observation.postgres.orphans} processes that outlived their postmaster and may still acknowledge commits`,
-    [{ do: 'killOrphans' }],
-    0,
-  );
+  return otherLeader === null ? null : endOrphans(observation, 'follow.end-orphans');
 }
 
 function delayAfterCrashLoop({ observation, otherLeader }: Situation): Decision | null {

@@ -3,6 +3,7 @@
  * server. Every query has a timeout, and a missing answer is recorded as unknown (rule S4).
  */
 
+import { attempt } from '../../base/attempt.ts';
 import { type Clock, within } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import { soundSuccessors } from '../../core/damage/switchover.ts';
@@ -116,17 +117,7 @@ async function readCluster(
   { store, clock }: Sources,
   settings: Settings,
 ): Promise<Known<ClusterView>> {
-  try {
-    const value = await within(
-      clock,
-      settings.retryTimeoutMs + 100,
-      'reading from etcd',
-      store.read(),
-    );
-    return { known: true, value };
-  } catch (error) {
-    return { known: false, why: messageOf(error) };
-  }
+  return await attempt(clock, settings.retryTimeoutMs + 100, 'reading from etcd', store.read());
 }
 
 export interface ObservationContext {

@@ -1,25 +1,18 @@
 /** Finds out, without etcd, whether the cluster changed to a new CA while this machine was off. */
+
 import { readFile } from 'node:fs/promises';
-import { connect } from 'node:tls';
 import type { Machine } from '../settings.ts';
 import { certificatesIn, generationOf } from '../tls/authority-files.ts';
+import { unverifiedCertificate } from '../tls/served-certificate.ts';
 
 const HANDSHAKE_MS = 2000;
 
 /** What the other machines' services present. Each has proved to hold the key, but no issuer is verified. */
 export async function peerCertificates({ peers, ports }: Machine): Promise<string[]> {
-  const presented = (host: string): Promise<string[]> =>
-    new Promise((resolve) => {
-      const options = { host, port: ports.machine, timeout: HANDSHAKE_MS };
-      const socket = connect({ ...options, rejectUnauthorized: false });
-      const end = (certificate?: string): void => {
-        socket.destroy();
-        resolve(certificate === undefined ? [] : [certificate]);
-      };
-      socket.on('secureConnect', () => end(socket.getPeerX509Certificate()?.toString()));
-      for (const event of ['error', 'timeout', 'close']) socket.on(event, () => end());
-    });
-  return (await Promise.all(peers.map(presented))).flat();
+  const asked = peers.map((host) =>
+    unverifiedCertificate({ host, port: ports.machine }, HANDSHAKE_MS),
+  );
+  return (await Promise.all(asked)).flatMap((one) => one?.toString() ?? []);
 }
 
 export function rejoinAdvice(name: string): string {

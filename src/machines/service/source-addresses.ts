@@ -7,6 +7,7 @@ import { covers } from '../../base/net/networks.ts';
 import { LOOPBACK } from '../../config/access.ts';
 import type { Cluster } from '../cluster.ts';
 import type { Duty, DutyContext } from '../duty.ts';
+import { withFields } from '../registry.ts';
 import type { Machine } from '../settings.ts';
 import { OnChange } from '../system/on-change.ts';
 import { gatewayAddress } from '../system/own-address.ts';
@@ -49,10 +50,7 @@ export async function registerSources(
   const { address } = cluster.machine;
   const sources = await sourcesFor(cluster.machine, hosts, before, sourceFor);
   if (sources.join() === before.join()) return;
-  await cluster.update(({ registry }) => ({
-    ...registry,
-    machines: registry.machines.map((one) => (one.address === address ? { ...one, sources } : one)),
-  }));
+  await cluster.update(({ registry }) => withFields(registry, address, { sources }));
 }
 
 export function sourceAddressesDuty(context: DutyContext, sourceFor = sourceAddressFor): Duty {

@@ -1,4 +1,5 @@
 /** A machine's own address. With published ports, the address is the host's, which forwards them to the container. */
+
 import { randomUUID, X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
@@ -7,6 +8,7 @@ import { isReachable } from '../../base/net/accepts.ts';
 import { listenAddress } from '../layout.ts';
 import { readTls } from '../protocol.ts';
 import type { Machine } from '../settings.ts';
+import { unverifiedCertificate } from '../tls/served-certificate.ts';
 import { isOwnAddress } from './network.ts';
 
 const HANDSHAKE_MS = 3000;
@@ -17,15 +19,8 @@ export function isListening(machine: Machine, address: string, port: number): Pr
 }
 
 async function publicKeyAt(host: string, port: number): Promise<string | undefined> {
-  const socket = connect({ host, port, rejectUnauthorized: false });
-  try {
-    await once(socket, 'secureConnect', { signal: AbortSignal.timeout(HANDSHAKE_MS) });
-    return socket.getPeerCertificate().pubkey?.toString('hex');
-  } catch {
-    return undefined;
-  } finally {
-    socket.destroy();
-  }
+  const certificate = await unverifiedCertificate({ host, port }, HANDSHAKE_MS);
+  return certificate?.toLegacyObject().pubkey?.toString('hex');
 }
 
 /** A published address counts as this machine's unless tenure-machine runs, and cannot be reached there. */

@@ -1,8 +1,10 @@
-/** Fetches the certificate that PostgreSQL or PgBouncer presents, without a login. */
+/** Fetches the certificate that PostgreSQL, PgBouncer or a machine's service presents, without a login. */
+
 import type { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { connect, isIP } from 'node:net';
 import { connect as connectTls } from 'node:tls';
+import { succeeds } from '../../base/attempt.ts';
 import type { Address } from '../../config/schema/address.ts';
 import { TLS_REQUEST } from '../../postgres/sql/ssl-request.ts';
 
@@ -37,6 +39,18 @@ export async function servedCertificate(
   } finally {
     socket.destroy();
   }
+}
+
+/** What a TLS server presents. It has proved to hold the key, but no issuer is verified. Undefined: it does not answer. */
+export async function unverifiedCertificate(
+  server: Address,
+  timeoutMs: number,
+): Promise<X509Certificate | undefined> {
+  const socket = connectTls({ ...server, rejectUnauthorized: false });
+  const secured = once(socket, 'secureConnect', { signal: AbortSignal.timeout(timeoutMs) });
+  const certificate = (await succeeds(secured)) ? socket.getPeerX509Certificate() : undefined;
+  socket.destroy();
+  return certificate;
 }
 
 /** Whether `verify-full` accepts the certificate under this name or address. */

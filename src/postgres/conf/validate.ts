@@ -7,7 +7,7 @@ import type { Places } from '../options.ts';
 import type { ServerSettings } from '../postgres.ts';
 import { dataVersion } from '../sql/connect.ts';
 import { isControlled } from './commandline.ts';
-import { parseSettingLine, unquoteSetting } from './conftext.ts';
+import { settingsIn } from './conftext.ts';
 import type { FilesToWrite } from './files.ts';
 import { findRejectedSettings } from './invalid-settings.ts';
 import { SerialQueue } from './queue.ts';
@@ -169,7 +169,9 @@ export class SettingsValidator {
         findRejectedSettings(dry, (left) => text(withoutSettings(tried, left)), names);
       const rejected = await rejectedIn(conf);
       if (rejected.size === 0) return new Map();
-      const previous = settingsIn(before || ((await readIfThere(places.conf)) ?? ''));
+      const previous = new Map(
+        Object.entries(settingsIn(before || ((await readIfThere(places.conf)) ?? ''))),
+      );
       const rejections = new Map(
         [...rejected].map(([name, why]) => [name, { why, kept: previous.get(name) ?? null }]),
       );
@@ -205,17 +207,12 @@ function withKept(conf: Conf, rejections: Rejections): Conf {
   });
 }
 
-function settingsIn(text: string): ReadonlyMap<string, string> {
-  const settings = text.split('\n').flatMap((line) => parseSettingLine(line) ?? []);
-  return new Map(settings.map(({ name, value }) => [name, unquoteSetting(value)]));
-}
-
 /** Settings that Tenure also manages, and that need no validation. */
 const MANAGED: readonly string[] = ['synchronous_standby_names', 'hba_file', 'ident_file'];
 
 /** Resets `names` to their values in `before`, and omits those that it lacks. */
 function asBefore(conf: Conf, names: ReadonlySet<string>, before: string): Conf {
-  const previous = settingsIn(before);
+  const previous = new Map(Object.entries(settingsIn(before)));
   return changed(conf, (name, value) => {
     const lower = name.toLowerCase();
     const stays = !names.has(name) || isControlled(lower) || MANAGED.includes(lower);

@@ -500,11 +500,7 @@ export class ServerProbe {
     // Without PG_VERSION, pg_control still tells whose data these are.
     if (disk.dataDirectory.kind !== 'cluster' && disk.dataDirectory.kind !== 'foreign')
       return unknown('there is no data directory');
-    try {
-      return { known: true, value: withoutRequired(await this.#readControl()) };
-    } catch (error) {
-      return unknown(messageOf(error));
-    }
+    return await asKnown(this.#readControl().then(withoutRequired));
   }
 
   /**

@@ -1,4 +1,5 @@
 /** Waits for processes to exit, and kills those that have no postmaster. */
+
 import type { Clock } from '../../base/clock.ts';
 import {
   allProcesses,
@@ -9,6 +10,7 @@ import {
   processArguments,
   signalProcess,
 } from '../../base/proc.ts';
+import { pollUntil } from '../../base/wait.ts';
 import { toolSessions } from '../exec/run.ts';
 import type { Parts } from '../parts.ts';
 import { PostgresError } from '../postgres.ts';
@@ -22,14 +24,8 @@ export async function waitUntilGone(
   processes: readonly ProcessIdentity[],
   timeoutMs: number,
 ): Promise<boolean> {
-  const deadline = clock.now() + timeoutMs;
-  let left = processes.filter(isAlive);
-  while (left.length > 0) {
-    if (clock.now() >= deadline) return false;
-    await clock.wait(POLL_MS);
-    left = left.filter(isAlive);
-  }
-  return true;
+  const times = { limitMs: timeoutMs, everyMs: POLL_MS };
+  return await pollUntil(clock, times, () => !processes.some(isAlive));
 }
 
 /** Tools that write to a data directory and outlive the daemon that started them (field D62). */
