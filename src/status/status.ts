@@ -158,6 +158,20 @@ interface TakeoverFacts {
   readonly unreachable: Unreachable | undefined;
 }
 
+interface Sources {
+  readonly clock: Clock;
+  readonly lease: LeaseSource;
+  readonly job: () => JobState | null;
+  readonly cloneError?: () => string | undefined;
+  readonly guard: () => GuardFacts;
+  readonly watchdog: () => WatchdogFacts;
+  readonly scheduledRestart: () => ScheduledRestart | null;
+  readonly failsafe: FailsafeFacts;
+  readonly takeover?: TakeoverFacts;
+  readonly measures: Measures;
+  readonly mask?: ((text: string) => string) | undefined;
+}
+
 export interface Identity {
   readonly scope: string;
   readonly name: string;
@@ -174,16 +188,8 @@ const PUBLISHED_MISSING = 10;
 
 export class Status implements StatusSource {
   readonly #identity: Identity;
+  readonly #sources: Sources;
   readonly #clock: Clock;
-  readonly #lease: LeaseSource;
-  readonly #job: () => JobState | null;
-  readonly #cloneError: (() => string | undefined) | undefined;
-  readonly #guard: () => GuardFacts;
-  readonly #watchdog: () => WatchdogFacts;
-  readonly #scheduledRestart: () => ScheduledRestart | null;
-  readonly #failsafe: FailsafeFacts;
-  readonly #takeover: TakeoverFacts | undefined;
-  readonly #measures: Measures;
   readonly #listeners = new Set<() => void>();
   readonly #mask: (text: string) => string;
   #decisions: readonly DecisionSummary[] = [];
@@ -222,35 +228,11 @@ export class Status implements StatusSource {
   /** What the daemon has found out about the local data. */
   damageReport: DamageReport = {};
 
-  constructor(
-    identity: Identity,
-    settings: Settings,
-    sources: {
-      readonly clock: Clock;
-      readonly lease: LeaseSource;
-      readonly job: () => JobState | null;
-      readonly cloneError?: () => string | undefined;
-      readonly guard: () => GuardFacts;
-      readonly watchdog: () => WatchdogFacts;
-      readonly scheduledRestart: () => ScheduledRestart | null;
-      readonly failsafe: FailsafeFacts;
-      readonly takeover?: TakeoverFacts;
-      readonly measures: Measures;
-      readonly mask?: ((text: string) => string) | undefined;
-    },
-  ) {
+  constructor(identity: Identity, settings: Settings, sources: Sources) {
     this.#identity = identity;
     this.#settings = settings;
+    this.#sources = sources;
     this.#clock = sources.clock;
-    this.#lease = sources.lease;
-    this.#job = sources.job;
-    this.#cloneError = sources.cloneError;
-    this.#guard = sources.guard;
-    this.#watchdog = sources.watchdog;
-    this.#scheduledRestart = sources.scheduledRestart;
-    this.#failsafe = sources.failsafe;
-    this.#takeover = sources.takeover;
-    this.#measures = sources.measures;
     this.#mask = sources.mask ?? ((text) => text);
     this.#nextTickDue = sources.clock.now();
   }
@@ -307,7 +289,7 @@ export class Status implements StatusSource {
       isStreaming: sql?.known === true && sql.value.walReceiver?.status === 'streaming',
       cluster: this.#clusterUnreadable ? null : this.#cluster,
       paused: this.#settings.paused,
-      failsafe: this.#failsafe.active,
+      failsafe: this.#sources.failsafe.active,
     });
   }
 
@@ -334,7 +316,7 @@ export class Status implements StatusSource {
     if (since < this.#observedSince) return;
     this.#postgres = postgres;
     // A server that is being started or stopped is not expected to answer.
-    if (postgres.silent !== undefined && this.#job()?.outcome !== null)
+    if (postgres.silent !== undefined && this.#sources.job()?.outcome !== null)
       this.#timedOutAt = this.#clock.now();
     this.#lastHeard = rememberServerAnswer(this.#lastHeard, this.#clock.now(), postgres, since);
     this.#observedSince = since;
@@ -426,7 +408,7 @@ export class Status implements StatusSource {
 
   /** Returns null if no job is running. */
   jobProgress(): JobProgress | null {
-    const job = this.#job();
+    const job = this.#sources.job();
     if (job === null || job.outcome !== null) return null;
     const elapsedMs = this.#clock.now() - job.startedAt;
     return {
@@ -449,14 +431,14 @@ export class Status implements StatusSource {
   /** Unchanged parts keep their object identity, which the REST API uses to reuse cached responses. */
   snapshot(): Snapshot {
     const { postgres } = this;
-    const lease = this.#lease.facts();
+    const lease = this.#sources.lease.facts();
     // Unlike a primary, a standby leader goes on running while it releases the key.
-    const stepsDown = this.#settings.standbyCluster && this.#lease.releasing === true;
+    const stepsDown = this.#settings.standbyCluster && this.#sources.lease.releasing === true;
     const now = this.#clock.now();
     const sql = postgres?.sql.known === true ? postgres.sql.value : null;
     const member = this.#member(postgres);
     const memory = this.#memory;
-    const cloneError = this.#cloneError?.();
+    const cloneError = this.#sources.cloneError?.();
     const sortOrder = this.sortOrder.verdict(sql);
     const isDamaged = this.damageReport.damage !== undefined;
     const settings = isDamaged ? withDamagedTags(this.#settings) : this.#settings;
@@ -472,7 +454,7 @@ export class Status implements StatusSource {
       clusterReadAt: this.#clusterReadAt,
       storeLastSeen: this.#storeLastSeen,
       postgres,
-      lastHeard: lateAnswer(this.#lastHeard, now, this.#job()),
+      lastHeard: lateAnswer(this.#lastHeard, now, this.#sources.job()),
       streamObstacle: postgres && memory && streamObstacle({ postgres, memory, now }),
       ...this.#walReport(postgres, now),
       stuck: memory?.streamAttempts?.stuck !== undefined && memory.notStreamingSince !== null,
@@ -483,26 +465,26 @@ export class Status implements StatusSource {
       paused: this.#settings.paused,
       leaderDeadline: lease.holdsLeaderKey && !stepsDown ? lease.deadline : null,
       deposed: this.#isDeposed(lease),
-      unreachableSince: this.#takeover?.unreachable?.detectedAt,
+      unreachableSince: this.#sources.takeover?.unreachable?.detectedAt,
       mayTakeWrites: this.#mayTakeWrites(postgres, now),
       leaderlessSince: this.#memory?.leaderlessSince ?? null,
       decision: this.#decision,
-      job: this.#job(),
+      job: this.#sources.job(),
       cloneError: cloneError && this.#mask(cloneError),
       nextTickDue: this.#nextTickDue,
       pendingRestart: this.#pendingRestart(),
       configRevision: this.#configRevision(),
-      scheduledRestart: this.#scheduledRestart(),
+      scheduledRestart: this.#sources.scheduledRestart(),
       elections: this.#elections,
       newStore: this.#memory?.store ?? NO_ETCD_RESET,
-      failsafeActive: this.#failsafe.active,
-      promisedTo: this.#failsafe.standing?.leader ?? null,
+      failsafeActive: this.#sources.failsafe.active,
+      promisedTo: this.#sources.failsafe.standing?.leader ?? null,
       systemIdentifier:
         sql?.systemIdentifier ??
         (postgres?.control.known === true ? postgres.control.value.systemIdentifier : null),
-      guard: this.#guard(),
-      watchdog: this.#watchdog(),
-      measures: this.#measures,
+      guard: this.#sources.guard(),
+      watchdog: this.#sources.watchdog(),
+      measures: this.#sources.measures,
     };
   }
 
@@ -512,7 +494,7 @@ export class Status implements StatusSource {
   ): Pick<Snapshot, 'walUnverifiedMs' | 'walEnd'> {
     const memory = this.#memory;
     if (postgres === null || memory === null) return { walUnverifiedMs: 0, walEnd: 'recovering' };
-    const walEnd = walEndObstacle({ postgres, job: this.#job(), memory, now });
+    const walEnd = walEndObstacle({ postgres, job: this.#sources.job(), memory, now });
     return { walUnverifiedMs: unverifiedMs(memory, now), walEnd };
   }
 
@@ -521,7 +503,8 @@ export class Status implements StatusSource {
     if (leaderModRevision === null || cluster === null) return false;
     const replaced = (cluster.leader?.modRevision ?? 0) > leaderModRevision;
     return (
-      (replaced && wasDeposed(this.#identity.name, cluster)) || this.#takeover?.isolated === true
+      (replaced && wasDeposed(this.#identity.name, cluster)) ||
+      this.#sources.takeover?.isolated === true
     );
   }
 
@@ -530,12 +513,12 @@ export class Status implements StatusSource {
    * gone, and the other members would keep waiting for this report.
    */
   #mayTakeWrites(postgres: PostgresFacts | null, now: number): boolean {
-    const { deadline } = this.#lease.facts();
+    const { deadline } = this.#sources.lease.facts();
     if (!this.#settings.paused && (deadline === null || now >= deadline)) return false;
     const promotionAsked = this.#memory?.promotionAsked ?? null;
     return mayTakeWrites({
       postgres,
-      job: this.#job(),
+      job: this.#sources.job(),
       seenSince: this.#observedSince,
       promotionAsked,
     });
@@ -577,7 +560,7 @@ export class Status implements StatusSource {
     const replay = sql && replayObstacle(sql);
     const [{ postgres }, memory] = [now, this.#memory];
     const binaries = postgres?.binaries;
-    const isBusy = this.#withdrawing || this.#job()?.outcome === null;
+    const isBusy = this.#withdrawing || this.#sources.job()?.outcome === null;
     const obstacle = postgres && memory && promotionObstacle({ ...now, postgres, memory });
     const unusable = whyUnusable({ postgres, memory });
     const missing = [
@@ -608,7 +591,8 @@ export class Status implements StatusSource {
 
   /** The `postgres` field of {@link snapshot}, without the cost of the others. */
   get postgres(): PostgresFacts | null {
-    const why = this.#goneReason ?? (isEnding(this.#job()) ? 'PostgreSQL is being stopped' : null);
+    const why =
+      this.#goneReason ?? (isEnding(this.#sources.job()) ? 'PostgreSQL is being stopped' : null);
     if (this.#postgres === null || why === null) return this.#postgres;
     return { ...this.#postgres, ready: 'no answer', sql: { known: false, why } };
   }
@@ -617,13 +601,13 @@ export class Status implements StatusSource {
     return {
       postgres,
       observedAt: this.#observedSince,
-      job: this.#job(),
+      job: this.#sources.job(),
       memory: this.#memory,
       gone: this.#goneReason !== null,
       fenced: this.#fenced,
       paused: this.#settings.paused,
       standbyCluster: this.#settings.standbyCluster,
-      holdsLeaderKey: this.#lease.facts().holdsLeaderKey,
+      holdsLeaderKey: this.#sources.lease.facts().holdsLeaderKey,
     };
   }
 }
