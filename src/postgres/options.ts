@@ -116,6 +116,7 @@ export function placesOf(options: LocalPostgresOptions) {
   const configDir = options.configDir ? resolve(options.configDir) : dataDir;
   const word = options.configBaseName ?? 'postgresql';
   const upgraded = join(configDir, UPGRADED_CONF);
+  const baseConf = join(configDir, `${word}.base.conf`);
   return {
     dataDir,
     configDir,
@@ -128,7 +129,10 @@ export function placesOf(options: LocalPostgresOptions) {
         ? upgraded
         : join(configDir, `${word}.conf`),
     /** The original postgresql.conf, renamed. */
-    baseConf: join(configDir, `${word}.base.conf`),
+    baseConf,
+    customConf: options.customConf,
+    /** The user's file that `conf` includes: `customConf`, or else `baseConf`. */
+    userConf: resolve(configDir, options.customConf ?? baseConf),
     hba: join(configDir, 'pg_hba.conf'),
     ident: join(configDir, 'pg_ident.conf'),
     standbySignal: join(dataDir, 'standby.signal'),

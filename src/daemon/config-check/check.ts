@@ -179,7 +179,7 @@ async function accessOf(
   parts: Parts,
   { parameters, pgHba, pgIdent }: TrialSettings,
 ): Promise<Access> {
-  const { places, options } = parts;
+  const { places } = parts;
   const lines = async (
     named: string | undefined,
     given: typeof pgHba,
@@ -188,9 +188,7 @@ async function accessOf(
     named === undefined && given !== null
       ? given
       : [(await readIfThere(resolve(places.configDir, named ?? usual))) ?? ''];
-  const base = await readWithIncludes(
-    resolve(places.configDir, options.customConf ?? places.baseConf),
-  );
+  const base = await readWithIncludes(places.userConf);
   const ssl =
     readSetting(await autoConfOf(parts), 'ssl') ?? parameters.ssl ?? readSetting(base, 'ssl');
   return {

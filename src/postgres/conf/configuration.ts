@@ -14,7 +14,7 @@ import type { Tools } from '../exec/tools.ts';
 import type { Listen, LocalPostgresOptions, Places } from '../options.ts';
 import type { RoleSettings, ServerSettings } from '../postgres.ts';
 import { failoverSettingsIn, withFailoverSettings } from '../replication/failover-settings.ts';
-import { type FirstNames, SynchronousNames } from '../replication/standby-names.ts';
+import { SynchronousNames } from '../replication/standby-names.ts';
 import { dataVersion } from '../sql/connect.ts';
 import { primaryConninfo, writePgpass } from '../sql/conninfo.ts';
 import { type RequiredSettings, readControlHeader } from '../wal/controlfile.ts';
@@ -108,6 +108,7 @@ export class Configuration {
   /** Serializes all writes of the configuration files. */
   readonly queue: SerialQueue;
   readonly temporary = new TemporarySettings();
+  readonly standbyNames = new SynchronousNames();
   /** Forces a reload even if the generated files have not changed. */
   reloadRequested = false;
   /** Null: the cluster has no failover slot. Undefined: not known yet, so the file's settings stay. */
@@ -134,7 +135,6 @@ export class Configuration {
   #archiveResumesAt = Number.NEGATIVE_INFINITY;
   /** The recovery commands of postgresql.base.conf or `custom_conf`, as of the last write for a standby. */
   #inherited: Values = {};
-  readonly #names = new SynchronousNames();
 
   constructor(options: LocalPostgresOptions, places: Places, listen: Listen, tools: Tools) {
     this.#options = options;
@@ -146,7 +146,7 @@ export class Configuration {
       clock: options.clock,
       places,
       tools,
-      text: (conf) => fileText(places, conf, options.customConf ?? null),
+      text: (conf) => fileText(places, conf),
       warn: (text) => this.#warnings.warn(text),
     });
   }
@@ -187,25 +187,6 @@ export class Configuration {
   /** Runs outside the queue: each invalid setting costs a process, and commits may be waiting for a queued write. */
   async validate(ms: number): Promise<void> {
     await this.#validator.runPending(ms);
-  }
-
-  /** Sets the leader's synchronous_standby_names. Null restores the user's value. */
-  set synchronousNames(names: string | null) {
-    this.#names.set(names);
-  }
-
-  /** See {@link SynchronousNames.first}. */
-  get firstNames(): FirstNames | null {
-    return this.#names.first;
-  }
-
-  set firstNames(first: FirstNames | null) {
-    this.#names.first = first;
-  }
-
-  /** Forgets the synchronous_standby_names that the server had as a primary. */
-  startsAsStandby(): void {
-    this.#names.startsAsStandby();
   }
 
   /** The name of this member's slot on its upstream, or null if slots are not used. */
@@ -278,12 +259,12 @@ export class Configuration {
       ...(await this.#tlsDefaults(settings)),
       ...(this.temporary.noloadbalance && { 'tenure.noloadbalance': 'on' }),
     };
-    const directory = await directorySetting(this.#places, this.#options.customConf ?? null);
+    const directory = await directorySetting(this.#places);
     const confirms = as.role === 'standby' && as.takesWrites !== true ? 'standby' : 'primary';
     const standbyNames = settings.synchronous && confirms === 'standby';
     const cleaned = await removeOverrides(this.#places, standbyNames, this.#options.log);
     await this.#warnOfOverrides(settings.parameters);
-    const wanted = { ...this.#names.parameters(settings, confirms, found), ...directory };
+    const wanted = { ...this.standbyNames.parameters(settings, confirms, found), ...directory };
     const given = as.role === 'primary' || as.role === 'standby' ? as.gateFile : null;
     const gateFile = given === undefined ? gateFileIn(before) : given;
     const conf: FilesToWrite['conf'] = {
@@ -305,7 +286,6 @@ export class Configuration {
     const complete = { ...valid, temporary: this.temporary.parameters(role) };
     const changed = await writeFiles(this.#places, {
       conf: withFailoverSettings(complete, await this.#failoverFor(before), settings.synchronous),
-      customConf: this.#options.customConf ?? null,
       pgHba: await this.#hbaRules(settings, role),
       pgIdent: settings.pgIdent,
       durable,
@@ -374,13 +354,13 @@ export class Configuration {
   }
 
   async #userSetting(name: string, parameters: Values): Promise<string | null> {
-    const { baseConf, configDir, dataDir } = this.#places;
+    const { userConf, dataDir } = this.#places;
     const valueIn = async (path: string): Promise<string | null> =>
       readSetting((await readIfThere(path)) ?? '', name);
     return (
       (await valueIn(join(dataDir, 'postgresql.auto.conf'))) ??
       parameters[name] ??
-      (await valueIn(resolve(configDir, this.#options.customConf ?? baseConf)))
+      (await valueIn(userConf))
     );
   }
 
@@ -409,11 +389,8 @@ export class Configuration {
 
   async #tlsDefaults({ pgHba, parameters }: ServerSettings): Promise<Values> {
     if (!hasTlsRule(pgHba) || OWN_TLS_SETTINGS.some((name) => name in parameters)) return {};
-    const { baseConf, configDir, dataDir, stateDir } = this.#places;
-    const files = [
-      resolve(configDir, this.#options.customConf ?? baseConf),
-      join(dataDir, 'postgresql.auto.conf'),
-    ];
+    const { userConf, dataDir, stateDir } = this.#places;
+    const files = [userConf, join(dataDir, 'postgresql.auto.conf')];
     const text = (await Promise.all(files.map((one) => readWithIncludes(one)))).join('\n');
     if (OWN_TLS_SETTINGS.some((name) => readSetting(text, name) !== null)) return {};
     try {
@@ -455,7 +432,7 @@ export class Configuration {
   ): Promise<void> {
     const { parameters } = settingsOf(this.#settings, 'primary');
     if (JSON.stringify(parameters) === JSON.stringify(now)) return;
-    const directory = await directorySetting(this.#places, this.#options.customConf ?? null);
+    const directory = await directorySetting(this.#places);
     const asPrimary = { ...conf, parameters: { ...parameters, ...directory }, recovery: null };
     await this.#validator.withValidSettings(asPrimary, parameters, '', validateNow);
   }

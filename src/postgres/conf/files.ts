@@ -22,7 +22,6 @@ type Parameters = Readonly<Record<string, string>>;
 
 export interface FilesToWrite {
   readonly conf: Omit<ConfFile, 'include' | 'hbaFile' | 'identFile'>;
-  readonly customConf: string | null;
   readonly pgHba: readonly string[] | null;
   readonly pgIdent: readonly string[] | null;
   /** If false, the caller syncs postgresql.conf later with `syncFile`. */
@@ -36,7 +35,7 @@ const SECRET = /password=/i;
 export async function writeFiles(places: Places, files: FilesToWrite): Promise<boolean> {
   const mode = await fileMode(places.dataDir);
   const { parameters } = files.conf;
-  const text = fileText(places, files.conf, files.customConf);
+  const text = fileText(places, files.conf);
   const { hba_file: hba, ident_file: ident } = parameters;
   // Write in parallel: each write waits for the disk, and clients may be waiting.
   const others = await Promise.all([
@@ -107,14 +106,10 @@ export async function makeServerFolders(parameters: Parameters, places: Places):
 }
 
 /** The text of the generated postgresql.conf. */
-export function fileText(
-  places: Places,
-  conf: FilesToWrite['conf'],
-  customConf: string | null,
-): string {
+export function fileText(places: Places, conf: FilesToWrite['conf']): string {
   return confText({
     ...conf,
-    include: customConf ?? basename(places.baseConf),
+    include: places.customConf ?? basename(places.baseConf),
     hbaFile: places.hba,
     identFile: places.ident,
   });
@@ -125,12 +120,8 @@ export function fileText(
  * may have brought it from another machine. An equivalent path is left alone, because PostgreSQL compares the text
  * and would report a pending restart.
  */
-export async function directorySetting(
-  places: Places,
-  customConf: string | null,
-): Promise<Parameters> {
-  const included = resolve(places.configDir, customConf ?? places.baseConf);
-  const named = readSetting((await readIfThere(included)) ?? '', 'data_directory');
+export async function directorySetting(places: Places): Promise<Parameters> {
+  const named = readSetting((await readIfThere(places.userConf)) ?? '', 'data_directory');
   if (named === null) return {};
   const [theirs, ours] = await Promise.all(
     [named, places.dataDir].map((path) => realpath(path).catch(() => path)),

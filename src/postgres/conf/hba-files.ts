@@ -1,8 +1,10 @@
 /** Reads the files that pg_hba.conf refers to. */
-import { readdir, readFile } from 'node:fs/promises';
-import { dirname, join, resolve } from 'node:path';
+
+import { readFile } from 'node:fs/promises';
+import { dirname, resolve } from 'node:path';
 import { withRejectLines } from './client-networks.ts';
 import type { HbaFiles } from './hba.ts';
+import { filesIn } from './included.ts';
 
 export const hbaFiles: HbaFiles = {
   text: async (path) =>
@@ -10,12 +12,6 @@ export const hbaFiles: HbaFiles = {
       (text) => withRejectLines(text, []),
       () => null,
     ),
-  names: async (folder) => {
-    const names = await readdir(folder).catch(() => []);
-    return names
-      .filter((name) => name.endsWith('.conf') && !name.startsWith('.'))
-      .sort()
-      .map((name) => join(folder, name));
-  },
+  names: filesIn,
   resolve: (from, name) => resolve(dirname(from), name),
 };

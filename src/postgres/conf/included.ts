@@ -25,7 +25,8 @@ export async function readWithIncludes(path: string, depth = 0): Promise<string>
   return lines.join('\n');
 }
 
-async function filesIn(folder: string): Promise<string[]> {
+/** The files that an `include_dir` reads. */
+export async function filesIn(folder: string): Promise<string[]> {
   const names = await readdir(folder).catch(() => []);
   return names
     .filter((name) => /^[^.].*\.conf$/.test(name))

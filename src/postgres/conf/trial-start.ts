@@ -119,19 +119,18 @@ class Trial {
     parameters,
     recoveryConf,
   }: TrialSettings): Promise<TrialResult['rejected']> {
-    const { places, options, clock } = this.#parts;
+    const { places, clock } = this.#parts;
     const dataDir = this.#folder;
     for (const name of FOLDERS) await mkdir(join(dataDir, name));
     for (const name of ['PG_VERSION', 'global/pg_control'])
       await copyFile(join(places.dataDir, name), join(dataDir, name));
-    const base = resolve(places.configDir, options.customConf ?? places.baseConf);
     const entries = [
       ...Object.entries(parameters).filter(([name]) => !isRecoverySetting(name)),
       ...Object.entries(recoveryConf),
     ].filter(([name]) => isSettingName(name) && !isControlled(name));
     const textWithout = (left: Pick<ReadonlySet<string>, 'has'>): string =>
       [
-        settingLine('include_if_exists', base),
+        settingLine('include_if_exists', places.userConf),
         ...entries.flatMap(([name, value]) => (left.has(name) ? [] : settingLine(name, value))),
         `${settingLine('data_directory', dataDir)}\n`,
       ].join('\n');

@@ -61,7 +61,7 @@ export class NextStart {
       settingLine(name, value),
     );
     const auto = await readWithIncludes(join(places.dataDir, 'postgresql.auto.conf'));
-    return [await readWithIncludes(this.#baseConf), ...own, auto].join('\n');
+    return [await readWithIncludes(places.userConf), ...own, auto].join('\n');
   }
 
   /** A member that starts again is nearly always a standby. */
@@ -69,17 +69,12 @@ export class NextStart {
     return settingsOf(this.#parts.configuration.settings, 'standby');
   }
 
-  get #baseConf(): string {
-    const { places, options } = this.#parts;
-    return resolve(places.configDir, options.customConf ?? places.baseConf);
-  }
-
   /** A trial costs three runs of postgres, so it is repeated only after a change. */
   async #trial(): Promise<StartObstacle[]> {
     const [{ places }, settings] = [this.#parts, this.#settings];
     const text = await this.#settingsText();
     const named = PATH_SETTINGS.flatMap((name) => readSetting(text, name)?.split(',') ?? []);
-    const paths = [this.#baseConf, 'postgresql.auto.conf', 'server.crt', 'server.key', ...named];
+    const paths = [places.userConf, 'postgresql.auto.conf', 'server.crt', 'server.key', ...named];
     const rules = [settings.pgHba ? [] : places.hba, settings.pgIdent ? [] : places.ident].flat();
     const files = [...paths, ...rules].map((path) => resolve(places.dataDir, path.trim()));
     const inputs = JSON.stringify([text, settings.pgHba, await accessStamp(files)]);

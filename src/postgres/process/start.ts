@@ -200,7 +200,7 @@ async function prepareStandby(
     await dropPartialRecord(parts, leader, own, control);
   }
   configuration.required = control.required;
-  configuration.startsAsStandby();
+  configuration.standbyNames.startsAsStandby();
   await writeForStart(parts, { role: 'standby', upstream }, behindGate, write);
   return control;
 }

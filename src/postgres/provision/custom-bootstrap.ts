@@ -9,7 +9,7 @@ import { escapeIdentifier } from 'pg';
 import { succeeds } from '../../base/attempt.ts';
 import { fileMode, readIfThere, removeIfThere, writeAtomically } from '../../base/files.ts';
 import { signalProcess } from '../../base/proc.ts';
-import { isRecoverySetting, parseSettingLine, unquoteSetting } from '../conf/conftext.ts';
+import { isRecoverySetting, settingsIn } from '../conf/conftext.ts';
 import { writeStandbySignal } from '../conf/files.ts';
 import { methodLimits } from '../exec/tool-progress.ts';
 import type { BootstrapMethod } from '../options.ts';
@@ -141,16 +141,10 @@ async function recoverySettings(
   { places }: Parts,
   { recoveryConf, keepRecoveryConf }: BootstrapMethod,
 ): Promise<Readonly<Record<string, string>> | null> {
-  const found: Record<string, string> = {};
-  if (keepRecoveryConf) {
-    const text = (await readIfThere(join(places.dataDir, 'postgresql.auto.conf'))) ?? '';
-    for (const line of text.split('\n')) {
-      const setting = parseSettingLine(line);
-      if (setting !== null && isRecoverySetting(setting.name))
-        found[setting.name] = unquoteSetting(setting.value);
-    }
-  }
-  const settings = { ...found, ...recoveryConf };
+  const auto = join(places.dataDir, 'postgresql.auto.conf');
+  const text = keepRecoveryConf ? ((await readIfThere(auto)) ?? '') : '';
+  const found = Object.entries(settingsIn(text)).filter(([name]) => isRecoverySetting(name));
+  const settings = { ...Object.fromEntries(found), ...recoveryConf };
   if (Object.keys(settings).length === 0) return null;
   // The default action would pause at the target indefinitely.
   return { recovery_target_action: 'promote', ...settings };

@@ -23,6 +23,7 @@ export class SynchronousNames {
   /** Set from the first write of non-empty names until commits are known to wait. */
   first: FirstNames | null = null;
 
+  /** Sets the leader's synchronous_standby_names. Null restores the user's value. */
   set(names: string | null): void {
     this.#names = names;
     this.#owned = names !== null;

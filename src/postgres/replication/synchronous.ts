@@ -50,7 +50,7 @@ export async function setSynchronousNames(
       'writing postgresql.conf',
       Math.max(CHANGE_MS, timeoutMs),
       async () => {
-        configuration.synchronousNames = names;
+        configuration.standbyNames.set(names);
         if (names && (await configuration.replacePlaceholder(names))) return true;
         // Skip validation and fsync here: commits wait only for the value to be in force.
         const as = await configuration.current();
@@ -68,8 +68,8 @@ export async function setSynchronousNames(
       await settled;
       return before;
     }
-    if (wanted === '') configuration.firstNames = null;
-    else if (before.names === '') configuration.firstNames = { checkpoint: null };
+    if (wanted === '') configuration.standbyNames.first = null;
+    else if (before.names === '') configuration.standbyNames.first = { checkpoint: null };
     const inForce = await untilInForce(
       parts,
       reader,
@@ -81,7 +81,7 @@ export async function setSynchronousNames(
     // Sync before `/sync` relies on the names: after a power failure the server starts from the file.
     const left = (): number => Math.max(1, deadline - clock.now());
     await within(clock, left(), onDisk, settled);
-    const first = configuration.firstNames;
+    const first = configuration.standbyNames.first;
     if (first === null) return inForce;
     first.checkpoint ??= requestCheckpoint(parts, first);
     await within(
@@ -211,7 +211,7 @@ function requestCheckpoint(parts: Parts, first: FirstNames): Promise<void> {
   const checkpoint = async (): Promise<void> => {
     using session = ownSession(parts, '-c statement_timeout=0');
     await session.query('CHECKPOINT', CHECKPOINT_MS);
-    if (configuration.firstNames === first) configuration.firstNames = null;
+    if (configuration.standbyNames.first === first) configuration.standbyNames.first = null;
   };
   const done = checkpoint();
   done.catch(() => {

@@ -175,7 +175,7 @@ it("a hung password file does not block a primary's files", async () => {
   hang(join(folder, 'pgpass'));
   const following = configuration.write({ role: 'standby', upstream }, { validateNow: false });
   await expect(inTime(clock, following)).rejects.toThrow('pgpass: no answer in 5000 ms');
-  configuration.synchronousNames = '"n2"';
+  configuration.standbyNames.set('"n2"');
   await configuration.write({ role: 'primary' }, { validateNow: false });
   expect(conf('synchronous_standby_names')).toBe('"n2"');
 });

@@ -55,7 +55,6 @@ async function modesAfterWriting(
         controlled: { commandLine: [], file: {}, warnings: [] },
         recovery,
       },
-      customConf: null,
       pgHba: [`local all all peer # ${port}`],
       pgIdent: [],
       durable: true,

@@ -1,7 +1,9 @@
 /** A large server's checkpoint outlasts the timeout for setting synchronous names. */
+
 import { expect, it, vi } from 'vitest';
 import { within } from '../../../src/base/clock.ts';
 import type { Parts } from '../../../src/postgres/parts.ts';
+import { SynchronousNames } from '../../../src/postgres/replication/standby-names.ts';
 import { setSynchronousNames } from '../../../src/postgres/replication/synchronous.ts';
 import { ManualClock } from '../../store/manual-clock.ts';
 
@@ -24,7 +26,7 @@ vi.mock('../../../src/postgres/sql/local-session.ts', () => ({
 it('names are in force after one checkpoint, however often the caller timed out', async () => {
   const configuration = {
     settings: { parameters: {} },
-    firstNames: null,
+    standbyNames: new SynchronousNames(),
     queue: {
       take: async (_what: string, _ms: number, work: () => Promise<unknown>) => await work(),
     },

@@ -1,14 +1,14 @@
 /** Opens the WAL archive with the settings that the recovered cluster will have. */
 
 import { mkdir, readFile, rm } from 'node:fs/promises';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { PgBackRest } from '../../../backup/pgbackrest.ts';
 import { stateSchema } from '../../../backup/state.ts';
 import { exists, readIfThere } from '../../../base/files.ts';
 import type { Tree } from '../../../base/objects.ts';
 import { backupFolder, repositoriesOf } from '../../../config/backup.ts';
 import { sharedBackup } from '../../../config/cluster-backup.ts';
-import { type Config, effectiveSettings, postgresOptions } from '../../../config/index.ts';
+import { type Config, effectiveSettings } from '../../../config/index.ts';
 import { parseJson } from '../../../core/model/input-limits.ts';
 import { lastCommitIn } from '../../../machines/recovery/local-wal.ts';
 import { runInDataDirectory } from '../../../postgres/archive/commands.ts';
@@ -41,9 +41,7 @@ export async function openArchive(request: ArchiveRequest): Promise<Archive | nu
   // The daemon's pgbackrest.conf is older than the settings if another survivor has the newest keys.
   const config = { ...request.config, tenure: { ...request.config.tenure, state_dir: scratch } };
   const { settings, server } = effectiveSettings(config, dynamic, { allMembersRunTenure: true });
-  const base = await readWithIncludes(
-    resolve(places.configDir, postgresOptions(config).customConf ?? places.baseConf),
-  );
+  const base = await readWithIncludes(places.userConf);
   const own = (name: string): string | null =>
     server.recoveryConf[name] ?? server.parameters[name] ?? readSetting(base, name);
   const command = own('restore_command') ?? server.archiveDefaults?.restore_command;
