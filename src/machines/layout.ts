@@ -64,6 +64,8 @@ export function layoutOf(root: string) {
     site: join(etc, 'site.json'),
     /** The migrations that have changed this machine's files. */
     migrations: join(lib, 'migrations.json'),
+    /** The keys and passwords that every user could read, until their modes were corrected. */
+    exposedSecrets: join(lib, 'exposed-secrets.json'),
     etcdData: join(lib, 'etcd'),
     etcdCheck: join(lib, 'etcd-check'),
     etcdCheckConfig: join(lib, 'etcd-check/etcd.json'),

@@ -19,10 +19,12 @@ import { shell } from '../remedies.ts';
 export const FILES_FINDINGS: FindingKinds = {
   'files.prevent-start': {
     publicProblem: 'A file or program that the next start needs is missing or unusable.',
+    publicImpact: 'The next start or reload of that service may fail.',
   },
   'files.secret-exposed': {
     publicProblem:
       'A file with a key or a password has been readable for every user of the machine.',
+    publicImpact: 'Whoever has read it may be able to log in as the cluster does.',
   },
 };
 

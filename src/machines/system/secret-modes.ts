@@ -2,9 +2,10 @@
 
 import { chmod, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import * as z from 'zod';
 import { succeeds } from '../../base/attempt.ts';
-import { clock } from '../../base/clock.ts';
 import { entriesOf } from '../../base/files.ts';
+import { readJson, writeJson } from '../../base/json-file.ts';
 import { isReadableByAll } from '../../base/users/exposure.ts';
 import type { ExposedSecret } from '../../protocol/files.ts';
 import type { Layout } from '../layout.ts';
@@ -13,6 +14,9 @@ import { clusterClock } from './cluster-clock.ts';
 
 /** A corrected mode does not undo the exposure, so the operator is told for this long. */
 const REPORTED_MS = 86_400_000;
+
+/** When each file was closed, by its path. */
+const recordSchema = z.record(z.string(), z.string());
 
 /** Apart from the entries of `secrets` and `nextTls`. */
 export function secretFiles(layout: Layout): string[] {
@@ -23,7 +27,8 @@ export function secretFiles(layout: Layout): string[] {
 export class SecretModes {
   readonly #layout: Layout;
   readonly #log: (line: string) => void;
-  readonly #closed = new Map<string, { readonly at: number; readonly closedAt: string }>();
+  #closed: z.infer<typeof recordSchema> = {};
+  #isRecorded = false;
   #open: string[] = [];
 
   constructor(layout: Layout, log: (line: string) => void) {
@@ -32,12 +37,13 @@ export class SecretModes {
   }
 
   get exposed(): ExposedSecret[] {
-    for (const [path, { at }] of this.#closed)
-      if (clock.now() - at > REPORTED_MS) this.#closed.delete(path);
-    const closed = [...this.#closed].filter(([path]) => !this.#open.includes(path));
+    const since = clusterClock.wall().getTime() - REPORTED_MS;
+    const closed = Object.entries(this.#closed).filter(
+      ([path, closedAt]) => Date.parse(closedAt) > since && !this.#open.includes(path),
+    );
     return [
       ...this.#open.map((path) => ({ path })),
-      ...closed.map(([path, { closedAt }]) => ({ path, closedAt })),
+      ...closed.map(([path, closedAt]) => ({ path, closedAt })),
     ];
   }
 
@@ -54,6 +60,16 @@ export class SecretModes {
     const open: string[] = [];
     for (const path of paths) if (!(await this.#close(path))) open.push(path);
     this.#open = open;
+    if (!this.#isRecorded) await this.#record();
+  }
+
+  /** Without the record, a restart would end the finding, and send an all-clear that is not true. */
+  async #record(): Promise<void> {
+    const file = this.#layout.exposedSecrets;
+    const isNew = Object.keys(this.#closed).length > 0;
+    this.#closed = { ...(await readJson(file, recordSchema, 'ignore')), ...this.#closed };
+    if (isNew) await writeJson(file, this.#closed);
+    this.#isRecorded = true;
   }
 
   /** @returns false if every user can still read the file */
@@ -66,8 +82,10 @@ export class SecretModes {
     const wasExposed = await isReadableByAll(path);
     if (!(await succeeds(chmod(path, 0o600)))) return !wasExposed;
     this.#log(`changed the mode of ${path} from ${(found.mode & 0o777).toString(8)} to 600`);
-    if (wasExposed && (await this.#holdsSecret(path)))
-      this.#closed.set(path, { at: clock.now(), closedAt: clusterClock.wall().toISOString() });
+    if (wasExposed && (await this.#holdsSecret(path))) {
+      this.#closed[path] = clusterClock.wall().toISOString();
+      this.#isRecorded = false;
+    }
     return true;
   }
 
