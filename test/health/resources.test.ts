@@ -70,6 +70,11 @@ it.each<[string, Changes, RegExp]>([
     },
     /^warning disk.space .*\(data, etcd\) is 97% full.*in 3 hours.*\(90 GB\); etcd's data.*$/,
   ],
+  [
+    'a disk that has grown only in the last minute',
+    { standby: { resources: { disks: disks(['data'], []) } } },
+    /It has only just grown\. If that continues, at 1 GB an hour, it is full in 3 hours\./,
+  ],
   ['an age that autovacuum has just reached', aged(2.1e8), /^$/],
   ["a remote standby's feedback", aged(4e8, [FEEDBACK]), /^warning wraparound.xid .*standby far/],
   [

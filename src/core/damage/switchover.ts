@@ -25,7 +25,7 @@ export function soundSuccessors(
 export function leaveDamagedPrimary(situation: Situation): Decision | null {
   const best = bestSuccessor(situation, soundSuccessors(situation.observation, situation.cluster));
   if (best === null) return null;
-  const why = `switchover to ${best}: this member's data are damaged, and ${best} has found the same places sound`;
+  const why = `switchover to ${best}: ${situation.observation.name}'s data are damaged, and ${best} has found the same places sound`;
   return stepDown(situation, 'hand-over.damaged', why, {
     candidates: [best],
     named: best,

@@ -80,8 +80,8 @@ function stepsFor(facts: Facts, member: string, { kind, name }: SpaceHolder): St
     case 'other':
       return [
         step(
-          `On ${member}, find the largest directories, and delete or move the files that belong to neither PostgreSQL nor etcd`,
-          `${sudo(shell('du', '-xSh', name))} | sort -h | tail`,
+          `On ${member}, find the largest files and directories, and delete or move those that belong to neither PostgreSQL nor etcd`,
+          `${sudo(shell('du', '-xSah', name))} | sort -h | tail`,
         ),
       ];
     case 'state':

@@ -142,12 +142,16 @@ function notableHolders(
     .sort((a, b) => b.bytes - a.bytes);
 }
 
-function forecastOf({ freeBytes, growth: { present, over30Minutes } }: Disk): string {
+function forecastOf({ freeBytes, growth: { present, over3Minutes, over30Minutes } }: Disk): string {
   if (freeBytes < 1024 ** 2) return 'No time is left.';
   if (present === null) return 'Its rate of growth is not known yet.';
   const rate = Math.max(present, over30Minutes ?? 0);
   if (rate * 3600 < 1024 ** 2) return 'It is not growing at present.';
-  return `At the present rate of ${sizeText(rate * 3600)} an hour, it is full in ${durationText(freeBytes / rate)}.`;
+  const forecast = `${sizeText(rate * 3600)} an hour, it is full in ${durationText(freeBytes / rate)}.`;
+  // One large file makes a high rate too, but does not go on growing.
+  return Math.max(over3Minutes ?? 0, over30Minutes ?? 0) > rate / 10
+    ? `At the present rate of ${forecast}`
+    : `It has only just grown. If that continues, at ${forecast}`;
 }
 
 function* checkInodes(member: string, disk: Disk): Results {
