@@ -150,7 +150,7 @@ function setPasswords(facts: Facts, refusals: readonly Refusal[]): Step[] {
     canRotate(facts, one) ? 'rotated' : 'others',
   );
   const rotate = step(
-    "On a database machine, give all of Tenure's roles new passwords",
+    "On a database machine, give all of Tenure's roles new passwords. Applications that log in as the superuser then need its new one",
     'tenurectl rotate --passwords',
   );
   return [
