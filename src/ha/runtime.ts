@@ -6,6 +6,7 @@
 import type { Clock } from '../base/clock.ts';
 import type { Log } from '../base/log/log.ts';
 import { Measures } from '../base/measures.ts';
+import { SingleFlight } from '../base/single-flight.ts';
 import { THIS_RELEASE } from '../base/version.ts';
 import { WarnOnce } from '../base/warn-once.ts';
 import { newMemory } from '../core/memory/memory.ts';
@@ -45,7 +46,6 @@ import { JobActions } from './job-actions.ts';
 import { LeaseKeeper } from './lease/renewal.ts';
 import { jobFields } from './log-fields.ts';
 import { type Exit, Loop, type LoopOptions } from './loop.ts';
-import { FreshProbe } from './observe/fresh-probe.ts';
 import type { PartialObservation } from './observe/partial-observation.ts';
 import type { PolicySource } from './policy-source.ts';
 import { Publisher } from './publish.ts';
@@ -110,7 +110,7 @@ export class Runtime {
   readonly #watches: TakeoverWatches;
   readonly #takeoverExpiry: TakeoverExpiry;
   #loop: Loop | null = null;
-  readonly #freshProbe = new FreshProbe(() => this.#probePostgres());
+  readonly #freshProbe = new SingleFlight(() => this.#probePostgres());
   #stopRequested = false;
   #whileStopped: (() => Promise<void>) | undefined;
   /** The check for another daemon with this name has passed. It runs at the first successful read of etcd. */
@@ -293,9 +293,12 @@ export class Runtime {
     return this.#configuration.apply();
   }
 
-  /** Updates the status from a probe of PostgreSQL that begins now or later. */
+  /**
+   * Updates the status from a probe of PostgreSQL that begins now or later. Peers in a leader race compare its LSN.
+   * That of a probe that has already begun could be stale, and the member with the most WAL could lose the race.
+   */
   freshen(): Promise<void> {
-    return this.#freshProbe.take();
+    return this.#freshProbe.run();
   }
 
   /** A standby, given by its slot name, still reaches this daemon. */

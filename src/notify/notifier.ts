@@ -1,6 +1,7 @@
 /** Runs the notifications of one daemon. Each receiver has its own task, so one that hangs delays no other. */
 
 import { randomUUID } from 'node:crypto';
+import { Background } from '../base/background.ts';
 import { untilTick } from '../base/clock.ts';
 import { messageOf } from '../base/errors.ts';
 import { scaled } from '../base/time-scale.ts';
@@ -28,7 +29,7 @@ export class Notifier {
   readonly #shared: SharedJournal;
   readonly #announcer: Announcer;
   readonly #attempts: Readonly<Record<Receiver, Attempts>>;
-  readonly #running = new Set<string>();
+  readonly #tasks: Background;
   readonly #closed = new AbortController();
   /** The latest status, until it has been compared with the journal. */
   #status: ClusterStatus | null = null;
@@ -39,7 +40,13 @@ export class Notifier {
     this.#shared = new SharedJournal(context);
     this.#announcer = new Announcer(context, this.#shared);
     this.#attempts = { webhook: attempts(), command: attempts(), heartbeat: attempts() };
-    this.#start('loop', () => this.#loop());
+    this.#tasks = new Background(context.clock, (_task, error) =>
+      context.log(
+        'error',
+        `unexpected error in the notifications, please report it as a bug: ${messageOf(error)}`,
+      ),
+    );
+    this.#tasks.start('loop', 0, () => this.#loop());
   }
 
   /** Cancels the running attempts without waiting. Their messages stay in the journal. */
@@ -102,27 +109,13 @@ export class Notifier {
     await this.#shared.load();
     await this.#shared.sync();
     while (!signal.aborted) {
-      this.#start('failovers', async () => this.#announcer.announceFailovers());
-      this.#start('discarded commits', () => this.#announcer.announceDiscarded());
-      this.#start('findings', () => this.#announceChanges());
+      this.#tasks.start('failovers', 0, async () => this.#announcer.announceFailovers());
+      this.#tasks.start('discarded commits', 0, () => this.#announcer.announceDiscarded());
+      this.#tasks.start('findings', 0, () => this.#announceChanges());
       for (const one of this.#configured())
-        this.#start(one, () => (one === 'heartbeat' ? this.#beat() : this.#deliver(one)));
+        this.#tasks.start(one, 0, () => (one === 'heartbeat' ? this.#beat() : this.#deliver(one)));
       await this.#context.clock.wait(untilTick(this.#context.clock, TICK_MS), signal);
     }
-  }
-
-  /** Does nothing while the task of this name runs. */
-  #start(name: string, task: () => Promise<void>): void {
-    if (this.#running.has(name)) return;
-    this.#running.add(name);
-    void task()
-      .catch((error: unknown) =>
-        this.#context.log(
-          'error',
-          `unexpected error in the notifications, please report it as a bug: ${messageOf(error)}`,
-        ),
-      )
-      .finally(() => this.#running.delete(name));
   }
 
   async #announceChanges(): Promise<void> {

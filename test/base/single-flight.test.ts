@@ -1,11 +1,11 @@
-/** Probes of PostgreSQL on behalf of peers. */
+/** Work that several callers share, such as a probe of PostgreSQL on behalf of peers. */
 import { expect, it } from 'vitest';
-import { FreshProbe } from '../../../src/ha/observe/fresh-probe.ts';
+import { SingleFlight } from '../../src/base/single-flight.ts';
 
 /** The test decides when each probe ends. */
 function looking() {
   const ends: (() => void)[] = [];
-  const fresh = new FreshProbe(() => new Promise((resolve) => ends.push(resolve)));
+  const fresh = new SingleFlight(() => new Promise<void>((resolve) => ends.push(resolve)));
   const turns = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
   return { ends, fresh, turns };
 }
@@ -13,8 +13,9 @@ function looking() {
 it('never shares a probe that began before the request', async () => {
   const { ends, fresh, turns } = looking();
   const heard: string[] = [];
-  const first = fresh.take().then(() => heard.push('first'));
-  const others = [fresh.take(), fresh.take()].map((look) => look.then(() => heard.push('other')));
+  const first = fresh.run().then(() => heard.push('first'));
+  await turns();
+  const others = [fresh.run(), fresh.run()].map((look) => look.then(() => heard.push('other')));
   ends[0]?.();
   await first;
   await turns();
@@ -26,13 +27,12 @@ it('never shares a probe that began before the request', async () => {
 
 it('goes on after one that failed', async () => {
   let looks = 0;
-  const fresh = new FreshProbe(async () => {
+  const fresh = new SingleFlight(async () => {
     looks += 1;
     if (looks === 1) throw new Error('no answer');
   });
-  const failing = fresh.take();
-  const next = fresh.take();
+  const failing = fresh.run();
   await expect(failing).rejects.toThrow('no answer');
-  await next;
+  await fresh.run();
   expect(looks).toBe(2);
 });
