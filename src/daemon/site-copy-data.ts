@@ -4,7 +4,7 @@ import { messageOf } from '../base/errors.ts';
 import { entriesOf, exists, makePrivateFolder, readIfThere, syncFolder } from '../base/files.ts';
 import type { SiteCopy } from '../core/model/cluster.ts';
 import { readVersions, writeVersions } from '../postgres/exec/versions.ts';
-import { ctlTimeout, type Parts, readControl } from '../postgres/parts.ts';
+import { type Parts, readControl } from '../postgres/parts.ts';
 import { readLayout } from '../postgres/provision/layout.ts';
 import {
   canBeRenamed,
@@ -29,7 +29,7 @@ export const keepsData = async (parts: Parts): Promise<boolean> =>
 
 /** Never rejects. */
 export async function presentData(parts: Parts): Promise<PresentData> {
-  const { markers, places, options } = parts;
+  const { markers, places } = parts;
   try {
     const marker = await markers.read();
     const isIntact =
@@ -42,7 +42,7 @@ export async function presentData(parts: Parts): Promise<PresentData> {
       return (await entriesOf(places.dataDir)).every(isNonClusterEntry)
         ? { known: true, value: null }
         : { known: false, why: `${places.dataDir} has files, but no PG_VERSION` };
-    const control = await readControl(parts, places.dataDir, ctlTimeout(options));
+    const control = await readControl(parts);
     return { known: true, value: { system: control.systemIdentifier, version: Number(version) } };
   } catch (error) {
     return { known: false, why: messageOf(error) };

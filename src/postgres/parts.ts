@@ -88,8 +88,8 @@ export async function wrongVersion(parts: Parts, version: number): Promise<strin
  */
 export async function readControl(
   parts: Parts,
-  dataDir: string,
-  timeoutMs: number,
+  dataDir = parts.places.dataDir,
+  timeoutMs = ctlTimeout(parts.options),
 ): Promise<ControlData> {
   const { clock, places, tools } = parts;
   const read = readControlBytes(dataDir);

@@ -10,11 +10,12 @@ import { requireRoom } from '../backup/room.ts';
 import { targetText } from '../backup/target.ts';
 import { exists } from '../base/files.ts';
 import type { RestorePoint } from '../core/model/restore.ts';
+import { readControl } from '../postgres/parts.ts';
 import { type Layout, readLayout } from '../postgres/provision/layout.ts';
 import { perDisk } from '../postgres/reserve/room.ts';
 import { select } from '../replacement/inspect.ts';
 import { deleteTree } from '../replacement/logged-files.ts';
-import { controlOf, taskOf } from './copy-server.ts';
+import { taskOf } from './copy-server.ts';
 import type { Work } from './record.ts';
 
 export const ROOM_REMEDY = 'free some, or choose another --member';
@@ -57,7 +58,7 @@ export async function planCopy(
   const { parts, config } = work.context;
   const task = taskOf(work);
   const catalog = await requireCatalog(task, tool);
-  const { systemIdentifier } = await controlOf(work, parts.places.dataDir);
+  const { systemIdentifier } = await readControl(parts);
   if (catalog.systemIdentifier !== Number(systemIdentifier))
     throw new Error(`stanza ${tool.stanza} belongs to another database system`);
   if (chooseDatabase(catalog, tool.stanza, target, label) !== catalog)

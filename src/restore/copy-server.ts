@@ -4,9 +4,8 @@ import { withIsolatedServer } from '../backup/isolated-server.ts';
 import type { Task } from '../backup/task.ts';
 import { createEmpty, fileMode, syncFolder } from '../base/files.ts';
 import { controlledSettings } from '../postgres/conf/commandline.ts';
-import { ctlTimeout, readControl } from '../postgres/parts.ts';
+import { readControl } from '../postgres/parts.ts';
 import { dataVersion } from '../postgres/sql/connect.ts';
-import type { ControlData } from '../postgres/wal/controlfile.ts';
 import { deleteFile } from '../replacement/logged-files.ts';
 import { killProcessesIn } from '../replacement/processes.ts';
 import type { Work } from './record.ts';
@@ -20,10 +19,6 @@ export const KEEP_WAL = { archive_mode: 'on', wal_recycle: 'off' };
 export function taskOf({ context: { parts }, signal }: Work): Task {
   const warn = (text: string): void => parts.log('warning', text);
   return { clock: parts.clock, signal, progress: () => undefined, warn };
-}
-
-export function controlOf({ context: { parts } }: Work, folder: string): Promise<ControlData> {
-  return readControl(parts, folder, ctlTimeout(parts.options));
 }
 
 /** Leaves the folder without a server, and ready to start as a primary. */
@@ -49,7 +44,7 @@ export async function withCopyServer(
   await clearServer(work, folder);
   if (signalFile) await createEmpty(join(folder, signalFile), await fileMode(folder));
   const identity = { listenAddresses: '', port: listen.port, scope: 'tenure-restore' };
-  const { required } = await controlOf(work, folder);
+  const { required } = await readControl(work.context.parts, folder);
   const server = {
     postgres: tools.find('postgres', await dataVersion({ ...places, dataDir: folder })),
     dataDir: folder,

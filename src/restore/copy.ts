@@ -15,12 +15,12 @@ import { shellLine } from '../base/shell.ts';
 import { asUser } from '../base/system-commands.ts';
 import { formatLsn } from '../core/model/lsn.ts';
 import type { RestorePoint, RestoreRequest } from '../core/model/restore.ts';
-import { databaseOf } from '../postgres/parts.ts';
+import { databaseOf, readControl } from '../postgres/parts.ts';
 import { readHistory, writeStubs } from '../postgres/wal/history.ts';
 import { deleteFile, deleteTree, enable } from '../replacement/logged-files.ts';
 import { killProcessesIn } from '../replacement/processes.ts';
 import { type CopyPlan, planCopy, ROOM_REMEDY, withRepository } from './copy-plan.ts';
-import { controlOf, KEEP_WAL, taskOf, withCopyServer } from './copy-server.ts';
+import { KEEP_WAL, taskOf, withCopyServer } from './copy-server.ts';
 import { asideOf } from './folders.ts';
 import { RESTORED } from './member-step.ts';
 import { giveUp, recordedWarnings, updateRequest, type Work } from './record.ts';
@@ -173,7 +173,7 @@ async function recover(
     timeline: parent.timeline,
     lsn: parent.switchLsn,
     databaseBytes: recovery.backup.databaseBytes,
-    dataChecksums: (await controlOf(work, dataDir)).dataChecksums,
+    dataChecksums: (await readControl(parts, dataDir)).dataChecksums,
     tablespaces: await tablespacesIn(dataDir),
     // `contents.warnings` holds only the warnings about prepared transactions.
     hasPrepared: Boolean(contents.warnings?.length),
@@ -187,7 +187,7 @@ export async function requireIntactCopy(work: Work, { timeline }: RestoreRequest
   await stopPreview(work);
   await folders.requireComplete(RESTORED);
   await enable(folders.path(RESTORED), work.context.parts.log);
-  const control = await controlOf(work, folders.path(RESTORED));
+  const control = await readControl(work.context.parts, folders.path(RESTORED));
   if (Math.max(control.timeline, control.minRecoveryEndTimeline) !== timeline)
     throw new Error('the preview was promoted by hand');
 }

@@ -5,13 +5,13 @@ import { describePrepared } from '../backup/prepared-transactions.ts';
 import { QUERY_MS } from '../backup/recover.ts';
 import type { RestoreRequest, RestoreSwitch } from '../core/model/restore.ts';
 import { filesIn, isArchivable, timelineOf } from '../postgres/archive/wal-files.ts';
-import { databaseOf } from '../postgres/parts.ts';
+import { databaseOf, readControl } from '../postgres/parts.ts';
 import { createRoles, setSuperuser, setVerifiers } from '../postgres/sql/roles.ts';
 import { recoveryTimeline } from '../postgres/wal/controlfile.ts';
 import { select } from '../replacement/inspect.ts';
 import { deleteFile, disable, enable } from '../replacement/logged-files.ts';
 import { requireIntactCopy } from './copy.ts';
-import { clearServer, controlOf, withCopyServer } from './copy-server.ts';
+import { clearServer, withCopyServer } from './copy-server.ts';
 import { abandonedName, RESTORED } from './member-step.ts';
 import { recordedWarnings, updateRequest, type Work } from './record.ts';
 import { chooseTimeline, skipTimelines } from './timelines.ts';
@@ -54,7 +54,7 @@ export async function prepareKept(
   await work.folders.requireComplete(name);
   await clearServer(work, folder);
   await enable(folder, work.context.parts.log);
-  let timeline = recoveryTimeline(await controlOf(work, folder));
+  let timeline = recoveryTimeline(await readControl(work.context.parts, folder));
   let warnings: string[] = [];
   try {
     if (timeline < last.timeline) await promote(work, folder, timeline, last);
@@ -64,7 +64,7 @@ export async function prepareKept(
       const prepared = await describePrepared(connect, databaseOf(work.context.parts.options));
       warnings = recordedWarnings(work, [...prepared, ...disabled]);
     });
-    ({ timeline } = await controlOf(work, folder));
+    ({ timeline } = await readControl(work.context.parts, folder));
   } finally {
     await disable(folder, work.context.parts.log);
   }

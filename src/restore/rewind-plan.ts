@@ -3,10 +3,10 @@ import { join } from 'node:path';
 import { type Position, sharedUntil } from '../core/model/history.ts';
 import type { Fork } from '../core/model/restore.ts';
 import { filesIn } from '../postgres/archive/wal-files.ts';
+import { readControl } from '../postgres/parts.ts';
 import { roomFor } from '../postgres/reserve/room.ts';
 import { readHistory } from '../postgres/wal/history.ts';
 import { select } from '../replacement/inspect.ts';
-import { controlOf } from './copy-server.ts';
 import type { Work } from './record.ts';
 
 /**
@@ -52,7 +52,7 @@ export async function whyNotRewound(
 ): Promise<string | null> {
   const { parts, settings } = work.context;
   const wal = join(folder, 'pg_wal');
-  const { dataChecksums, walLogHints } = await controlOf(work, folder);
+  const { dataChecksums, walLogHints } = await readControl(parts, folder);
   const { entries: history } = await readHistory(wal, own.timeline);
   const shared = sharedUntil(fork.timeline, { timeline: own.timeline, history }) ?? 0;
   const bytes = own.lsn - fork.lsn + newBytes;

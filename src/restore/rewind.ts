@@ -16,6 +16,7 @@ import type { ClusterView, UpstreamFacts } from '../core/model/model.ts';
 import { memberNamed, upstreamOf } from '../core/situation.ts';
 import { settingLine } from '../postgres/conf/conftext.ts';
 import { Source } from '../postgres/exec/tool-progress.ts';
+import { readControl } from '../postgres/parts.ts';
 import type { Progress } from '../postgres/postgres.ts';
 import { resetArchiveStatus } from '../postgres/rewind/archive.ts';
 import { refuseUnreplayed } from '../postgres/rewind/gaps.ts';
@@ -27,7 +28,7 @@ import { deleteIfEmpty, enable } from '../replacement/logged-files.ts';
 import { killProcessesIn } from '../replacement/processes.ts';
 import { allowsClone } from './checks.ts';
 import { withRepository } from './copy-plan.ts';
-import { controlOf, taskOf } from './copy-server.ts';
+import { taskOf } from './copy-server.ts';
 import { dataLinks } from './folders.ts';
 import type { Journal } from './journal.ts';
 import { lastSwitch } from './member-step.ts';
@@ -99,7 +100,7 @@ async function rewind(
   await work.journalFile.write({ ...journal, rewind: 'begun' });
   await folders.requireComplete(journal.aside);
   await enable(folder, parts.log);
-  const control = await controlOf(work, folder);
+  const control = await readControl(parts, folder);
   const { state, timeline, minRecoveryEndLsn, minRecoveryEndTimeline, checkpointLsn } = control;
   // Before version 16, pg_rewind knows only the timeline of the last checkpoint.
   if (state !== 'shut down in recovery' || minRecoveryEndTimeline > timeline)

@@ -3,7 +3,7 @@ import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { exists } from '../base/files.ts';
 import type { Log } from '../base/log/log.ts';
-import { ctlTimeout, readControl } from '../postgres/parts.ts';
+import { readControl } from '../postgres/parts.ts';
 import {
   copyDurably,
   copyEntries,
@@ -46,7 +46,7 @@ export async function carryOverHistory(
   timeline: number,
 ): Promise<void> {
   const tools = toolsIn(parts, newBinDir);
-  const control = await readControl({ ...parts, tools }, folder, ctlTimeout(parts.options));
+  const control = await readControl({ ...parts, tools }, folder);
   if (control.state !== 'shut down' || control.timeline !== timeline)
     throw new Error(`the new cluster is "${control.state}" on timeline ${control.timeline}`);
   for (const name of await readdir(join(old, 'pg_wal')))

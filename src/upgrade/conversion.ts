@@ -9,7 +9,7 @@ import { syncFolder } from '../base/files.ts';
 import { pollUntil } from '../base/wait.ts';
 import type { Upgrade } from '../core/model/upgrade.ts';
 import { filesIn } from '../postgres/archive/wal-files.ts';
-import { ctlTimeout, readControl } from '../postgres/parts.ts';
+import { readControl } from '../postgres/parts.ts';
 import { readLayout } from '../postgres/provision/layout.ts';
 import { realDataDir } from '../postgres/provision/swap.ts';
 import { controlPath } from '../postgres/wal/controlbytes.ts';
@@ -113,7 +113,7 @@ export async function verifyShutdown(
   { archives }: ClusterInventory,
 ): Promise<ControlData> {
   const { parts, store } = context;
-  const control = await readControl(parts, parts.places.dataDir, ctlTimeout(parts.options));
+  const control = await readControl(parts);
   if (control.state !== 'shut down')
     throw new Error('PostgreSQL did not shut down cleanly; see its log, and repeat the upgrade');
   const waiting = (await filesIn(join(parts.places.wal, 'archive_status'))).filter((name) =>

@@ -8,7 +8,7 @@ import { exists, fileMode, readIfThere, writeAtomically } from '../base/files.ts
 import { filesIn, isSegment, timelineOf } from '../postgres/archive/wal-files.ts';
 import { controlledSettings } from '../postgres/conf/commandline.ts';
 import { settingLine } from '../postgres/conf/conftext.ts';
-import { ctlTimeout, readControl } from '../postgres/parts.ts';
+import { readControl } from '../postgres/parts.ts';
 import { recoveryTimeline } from '../postgres/wal/controlfile.ts';
 import { deleteFile, enable } from '../replacement/logged-files.ts';
 import { killProcessesIn } from '../replacement/processes.ts';
@@ -60,7 +60,7 @@ async function disableIn(
   const { parts } = work;
   await enable(folder, parts.log);
   const tools = toolsIn(parts, binDir);
-  const control = await readControl({ ...parts, tools }, folder, ctlTimeout(parts.options));
+  const control = await readControl({ ...parts, tools }, folder);
   // Unlike a standby, single-user mode would not follow the WAL to a later timeline.
   const segments = (await filesIn(join(folder, 'pg_wal'))).filter(isSegment);
   if (segments.some((name) => timelineOf(name) > recoveryTimeline(control)))

@@ -8,7 +8,7 @@ import { fileMode } from '../base/files.ts';
 import { settingLine } from '../postgres/conf/conftext.ts';
 import { privateArguments, privateSettings } from '../postgres/conf/private-settings.ts';
 import type { RunResult } from '../postgres/exec/run.ts';
-import { ctlTimeout, readControl } from '../postgres/parts.ts';
+import { readControl } from '../postgres/parts.ts';
 import { withSyncfs } from '../postgres/provision/syncfs.ts';
 import { dataVersion } from '../postgres/sql/connect.ts';
 import { writePgpass } from '../postgres/sql/conninfo.ts';
@@ -77,11 +77,12 @@ export function restoreSettings(
 /** The cluster's servers are private until it gets the member's configuration files. */
 export async function createCluster(conversion: Conversion): Promise<string> {
   const { parts, dataDir, folder, inventory, version, newBinDir } = conversion;
-  const control = await readControl(parts, dataDir, ctlTimeout(parts.options));
+  const control = await readControl(parts, dataDir);
   const options = initdbOptions(inventory, { ...control, mode: await fileMode(dataDir) }, version);
+  const tools = toolsIn(parts, newBinDir);
   await emptyFolder(folder, parts.log);
   await runIn(conversion, workFolder(dataDir), {
-    file: toolsIn(parts, newBinDir).find('initdb', version),
+    file: tools.find('initdb', version),
     // The directory is synced after pg_upgrade.
     args: ['-D', folder, '--no-sync', '--auth=trust', ...options],
   });
@@ -93,13 +94,7 @@ export async function createCluster(conversion: Conversion): Promise<string> {
     ...privateSettings(version),
   });
   await appendFile(join(folder, 'postgresql.conf'), settingLines(settings));
-  return (
-    await readControl(
-      { ...parts, tools: toolsIn(parts, newBinDir) },
-      folder,
-      ctlTimeout(parts.options),
-    )
-  ).systemIdentifier;
+  return (await readControl({ ...parts, tools }, folder)).systemIdentifier;
 }
 
 /**

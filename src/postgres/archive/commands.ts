@@ -9,9 +9,10 @@ import { promisify } from 'node:util';
 import { createGunzip, gunzip } from 'node:zlib';
 import { exists } from '../../base/files.ts';
 import { failureOf, run } from '../exec/run.ts';
-import { type Parts, timeoutsOf, toolFor } from '../parts.ts';
+import { type Parts, timeoutsOf } from '../parts.ts';
 import { PostgresError } from '../postgres.ts';
 import { transferOf } from '../process/activity.ts';
+import { effectiveSetting } from '../rewind/archive.ts';
 import { isStub } from '../wal/history.ts';
 import { sameUntilSwitch } from '../wal/switched-segment.ts';
 import { isHistory, isSegment } from './wal-files.ts';
@@ -53,7 +54,8 @@ export async function archiveSettings(parts: Parts): Promise<ArchiveSettings> {
   const setting = async (name: string): Promise<string> =>
     byRole?.primary.parameters[name] ??
     recoveryConf[name] ??
-    (await settingInFiles(parts, name).catch(() => null)) ??
+    // PostgreSQL is asked, because the value may come from an included file or from ALTER SYSTEM.
+    (await effectiveSetting(parts, name).catch(() => null)) ??
     parameters[name] ??
     archiveDefaults?.[name] ??
     '';
@@ -66,18 +68,6 @@ export async function archiveSettings(parts: Parts): Promise<ArchiveSettings> {
     restoreCommand:
       parts.configuration.recoveryCommands.restore_command ?? (await setting('restore_command')),
   };
-}
-
-/** PostgreSQL is asked, because the value may come from an included file or from ALTER SYSTEM. */
-async function settingInFiles(parts: Parts, name: string): Promise<string | null> {
-  const { places, clock } = parts;
-  const { exitCode, stdout } = await run({
-    file: await toolFor(parts, 'postgres'),
-    args: ['-C', name, '-D', places.dataDir, `--config-file=${places.conf}`],
-    clock,
-    stallMs: timeoutsOf(parts).stallMs,
-  });
-  return exitCode === 0 ? stdout.trim() : null;
 }
 
 /** @throws PostgresError */

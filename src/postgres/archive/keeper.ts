@@ -13,7 +13,7 @@ import { isAlive, type ProcessIdentity } from '../../base/proc.ts';
 import type { ArchiveReport } from '../../core/model/archive.ts';
 import type { Member, PostgresFacts } from '../../core/model/model.ts';
 import { applyTemporarySettings } from '../conf/reconfigure.ts';
-import { ctlTimeout, type Parts, readControl } from '../parts.ts';
+import { type Parts, readControl } from '../parts.ts';
 import { type ControlData, recoveryTimeline } from '../wal/controlfile.ts';
 import { readHistory } from '../wal/history.ts';
 import { isNewCopy } from '../wal/wal-end.ts';
@@ -441,7 +441,7 @@ export class ArchiveKeeper {
   }
 
   #control(): Promise<ControlData> {
-    return readControl(this.#parts, this.#parts.places.dataDir, ctlTimeout(this.#parts.options));
+    return readControl(this.#parts);
   }
 
   async #open({ systemIdentifier, walSegmentSize }: ControlData): Promise<State> {

@@ -5,7 +5,7 @@ import type { HistoryEntry } from '../../core/model/history.ts';
 import type { UpstreamFacts, WalPoint } from '../../core/model/model.ts';
 import { filesIn, matchesName } from '../archive/wal-files.ts';
 import type { Source } from '../exec/tool-progress.ts';
-import { ctlTimeout, type Parts, readControl, timeoutsOf, toolFor } from '../parts.ts';
+import { type Parts, readControl, timeoutsOf, toolFor } from '../parts.ts';
 import { readCommits, widened } from '../wal/commits.ts';
 import type { ControlData } from '../wal/controlfile.ts';
 import { forkOf, type Stretch, segmentIn, stretchesAfter } from '../wal/fork.ts';
@@ -48,12 +48,12 @@ export interface Found {
 
 /** Null: the data directory is empty, incomplete, of another cluster, or has no WAL that the source lacks. */
 export async function findDivergence(parts: Parts, target: Target): Promise<Divergence | null> {
-  const { places, markers, options, clock } = parts;
+  const { places, markers, clock } = parts;
   const { facts } = target;
   // Unfinished work has mixed the files, and the WAL was kept before it began.
   if ((await markers.read()) !== null) return null;
   if (!(await exists(join(places.dataDir, 'global', 'pg_control')))) return null;
-  const control = await readControl(parts, places.dataDir, ctlTimeout(options));
+  const control = await readControl(parts);
   if (control.systemIdentifier !== facts.systemIdentifier) return null;
   const waldump = await toolFor(parts, 'pg_waldump');
   const timeoutMs = timeoutsOf(parts).stallMs;

@@ -42,7 +42,7 @@ export async function bootstrapServer(
   progress: Progress,
   signal: AbortSignal,
 ): Promise<BootstrapOutcome> {
-  const { options, places, markers, clock } = parts;
+  const { options, markers, clock } = parts;
   const method = options.bootstrapMethod;
   const initdb = initdbArguments(parts);
   const lacksLogin = !method && lacksInitdbLogin(initdb, options, parts.configuration.settings);
@@ -68,7 +68,7 @@ export async function bootstrapServer(
       progress('initdb');
       await runInitdb(parts, initdb, signal);
     }
-    const { systemIdentifier } = await readControl(parts, places.dataDir, ctlTimeout(options));
+    const { systemIdentifier } = await readControl(parts);
     await markers.begin({ ...marker, made: systemIdentifier });
     await parts.configuration.restoreCopies();
     await appendHba(parts);

@@ -473,7 +473,7 @@ async function refuseAbandonedTimeline({ parts, from, source }: CopyRequest): Pr
   const facts = await source.identify().catch(() => null);
   if (facts === null) return;
   const { dataDir } = parts.places;
-  const { timeline, checkpointLsn } = await readControl(parts, dataDir, ctlTimeout(parts.options));
+  const { timeline, checkpointLsn } = await readControl(parts, dataDir);
   if (checkpointLsn <= (sharedUntil(timeline, facts) ?? 0)) return;
   throw new PostgresError(
     `the backup is at ${formatLsn(checkpointLsn)} on timeline ${timeline}, which is not in the history of ${from.name}; take a new backup`,
@@ -563,7 +563,7 @@ async function makeStandby(
 ): Promise<void> {
   progress('checking the copy');
   refuseOld(await dataVersion({ ...parts.places, dataDir: folder }));
-  const control = await readControl(parts, folder, ctlTimeout(parts.options));
+  const control = await readControl(parts, folder);
   if (facts.systemIdentifier !== null && control.systemIdentifier !== facts.systemIdentifier) {
     throw new PostgresError(
       `clone: the copy has system identifier ${control.systemIdentifier}, ${source === null ? facts.name : 'its source'} ${facts.systemIdentifier}`,
@@ -622,7 +622,7 @@ async function refuseOtherCluster(
   isHalfRewound: boolean,
 ): Promise<void> {
   const { dataDir } = parts.places;
-  const own = await readControl(parts, dataDir, ctlTimeout(parts.options)).catch(messageOf);
+  const own = await readControl(parts, dataDir).catch(messageOf);
   if (typeof own === 'string') {
     if (discard || isHalfRewound || !(await exists(controlPath(dataDir)))) return;
     throw new PostgresError(

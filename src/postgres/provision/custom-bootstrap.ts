@@ -13,7 +13,7 @@ import { isRecoverySetting, settingsIn } from '../conf/conftext.ts';
 import { writeStandbySignal } from '../conf/files.ts';
 import { methodLimits } from '../exec/tool-progress.ts';
 import type { BootstrapMethod } from '../options.ts';
-import { ctlTimeout, type Parts, readControl, timeoutsOf } from '../parts.ts';
+import { type Parts, readControl, timeoutsOf } from '../parts.ts';
 import { PostgresError, type Progress } from '../postgres.ts';
 import { startServer } from '../process/start.ts';
 import { stopServer } from '../process/stop.ts';
@@ -156,7 +156,7 @@ async function recover(
   progress: Progress,
   signal: AbortSignal,
 ): Promise<void> {
-  const { configuration, places, clock, options, session } = parts;
+  const { configuration, places, clock, session } = parts;
   await startServer(parts, {
     as: 'primary',
     upstream: null,
@@ -165,7 +165,7 @@ async function recover(
     progress: (phase) => progress(`recovery: ${phase}`),
     signal,
     prepare: async (write) => {
-      const control = await readControl(parts, places.dataDir, ctlTimeout(options));
+      const control = await readControl(parts);
       configuration.required = control.required;
       await write({ role: 'recovering', settings });
       await writeFile(places.recoverySignal, '', { mode: 0o600 });

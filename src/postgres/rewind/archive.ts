@@ -12,7 +12,7 @@ import {
 import { settingLine, withoutRecoverySettings } from '../conf/conftext.ts';
 import { runOrThrow } from '../exec/run.ts';
 import { localToolLimits } from '../exec/tool-progress.ts';
-import { ctlTimeout, type Parts, readControl, toolFor } from '../parts.ts';
+import { type Parts, readControl, toolFor } from '../parts.ts';
 import { dataVersion } from '../sql/connect.ts';
 import { recoveryTimeline } from '../wal/controlfile.ts';
 
@@ -64,10 +64,10 @@ export async function withRestoreCommand<T>(
  * @param archiveMode with `always`, a standby archives the source's WAL as well
  */
 export async function resetArchiveStatus(parts: Parts, archiveMode: string): Promise<void> {
-  const { places, options } = parts;
+  const { places } = parts;
   const folder = join(places.wal, 'archive_status');
   if (!(await exists(folder))) return;
-  const current = recoveryTimeline(await readControl(parts, places.dataDir, ctlTimeout(options)));
+  const current = recoveryTimeline(await readControl(parts));
   const statuses = new Set(await readdir(folder));
   const mode = await fileMode(places.dataDir);
   for (const name of await readdir(places.wal)) {

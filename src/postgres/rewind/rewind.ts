@@ -120,7 +120,7 @@ async function rewind(
   ]);
   const flags = restoreCommand === '' ? [] : ['--restore-target-wal'];
   const correction = await timelineCorrection(parts, control, source);
-  const recovered = await readControl(parts, parts.places.dataDir, ctlTimeout(parts.options));
+  const recovered = await readControl(parts);
   const commitLog = await ownCommitLog(parts.places.dataDir, recovered);
   const ownTimeline = await timelineAsPrimary(parts, recovered);
   await saveMemberFiles(parts);
@@ -199,7 +199,7 @@ async function prepare(
   keepWal: KeepWal,
 ): Promise<ControlData> {
   const { parts, source, progress, signal } = request;
-  const { places, options, configuration, markers } = parts;
+  const { configuration, markers } = parts;
   const connected = await checkPrivileges(request);
   const denied = await whyFilesPreventRewind(request);
   if (denied !== null) throw new RewindFailed(`cannot run pg_rewind: ${denied}`);
@@ -213,7 +213,7 @@ async function prepare(
   configuration.required = null;
   // Only a standby's file has restore_command; without standby.signal it does not make a standby.
   await configuration.write({ role: 'standby', upstream: null, forRewind: true });
-  const control = await readControl(parts, places.dataDir, ctlTimeout(options));
+  const control = await readControl(parts);
   if (control.state === 'shut down' || control.state === 'shut down in recovery') return control;
   await refuseShortWal(parts, control, source);
   if (!connected) {
