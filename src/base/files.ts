@@ -171,3 +171,9 @@ export async function temporaryFolder(
 export async function makePrivateFolder(path: string): Promise<void> {
   await mkdir(path, { recursive: true, mode: 0o700 });
 }
+
+/** Durably writes a file for the owner alone, and creates its folder. Null removes the file. */
+export async function writePrivate(path: string, text: string | null): Promise<void> {
+  await makePrivateFolder(dirname(path));
+  await (text === null ? removeIfThere(path) : writeAtomically(path, text, 0o600));
+}

@@ -6,7 +6,7 @@ import { uptime } from 'node:os';
 import { join } from 'node:path';
 import { z } from 'zod';
 import type { Clock } from '../base/clock.ts';
-import { makePrivateFolder, readIfThere, writeAtomically } from '../base/files.ts';
+import { readIfThere, writePrivate } from '../base/files.ts';
 import { readJson } from '../base/json-file.ts';
 import { bootId, identify, readProcess, signalProcess } from '../base/proc.ts';
 import type { LoadedCredentials } from '../config/loaded-credentials.ts';
@@ -74,14 +74,9 @@ export async function recordDaemon(
   const own = identify(process.pid);
   if (own === null) return;
   try {
-    await makePrivateFolder(stateDir);
-    await writeAtomically(
-      join(stateDir, FILE),
-      `${JSON.stringify({ ...own, apiUrl, loaded })}\n`,
-      0o600,
-    );
+    await writePrivate(join(stateDir, FILE), `${JSON.stringify({ ...own, apiUrl, loaded })}\n`);
     // Written second, so that a crash in between never dates an old record to this boot.
-    await writeAtomically(join(stateDir, BOOT_FILE), bootId() ?? '', 0o600);
+    await writePrivate(join(stateDir, BOOT_FILE), bootId() ?? '');
   } catch {
     // Other users of the state directory report the problem.
   }

@@ -1,7 +1,6 @@
 /** A small file in state_dir that tells the next run what it must know before etcd answers. */
-import { dirname } from 'node:path';
 import { messageOf } from '../base/errors.ts';
-import { makePrivateFolder, readIfThere, removeIfThere, writeAtomically } from '../base/files.ts';
+import { readIfThere, writePrivate } from '../base/files.ts';
 import { WarnOnce } from '../base/warn-once.ts';
 
 export class StateFile {
@@ -29,8 +28,7 @@ export class StateFile {
   async #write(text: string | null): Promise<void> {
     this.#saving = true;
     try {
-      await makePrivateFolder(dirname(this.#path));
-      await (text === null ? removeIfThere(this.#path) : writeAtomically(this.#path, text, 0o600));
+      await writePrivate(this.#path, text);
       this.#saved = text;
     } catch (error) {
       this.#failures.warn(`could not update ${this.#path}: ${messageOf(error)}`);

@@ -2,12 +2,11 @@
 import { join } from 'node:path';
 import { decodeTokens, type StoredToken } from '../api/http/tokens.ts';
 import { messageOf } from '../base/errors.ts';
-import { makePrivateFolder, readIfThere, removeIfThere, writeAtomically } from '../base/files.ts';
+import { readIfThere, writePrivate } from '../base/files.ts';
 import type { Log } from '../base/log/log.ts';
 import { SingleFlight } from '../base/single-flight.ts';
 
 export class Tokens {
-  readonly #directory: string;
   readonly #path: string;
   readonly #log: Log;
   readonly #saves = new SingleFlight(() => this.#save());
@@ -17,7 +16,6 @@ export class Tokens {
   #saveFailed = false;
 
   constructor(stateDirectory: string, log: Log) {
-    this.#directory = stateDirectory;
     this.#path = join(stateDirectory, 'tokens.json');
     this.#log = log;
   }
@@ -48,11 +46,8 @@ export class Tokens {
 
   /** With fsync, or a revoked token could return after a power loss. */
   async #save(): Promise<void> {
-    const value = this.#value;
     try {
-      await makePrivateFolder(this.#directory);
-      if (value === null) await removeIfThere(this.#path);
-      else await writeAtomically(this.#path, value, 0o600);
+      await writePrivate(this.#path, this.#value);
       this.#saveFailed = false;
     } catch (error) {
       if (!this.#saveFailed)

@@ -1,7 +1,6 @@
 /** A file in the state directory with this member's step. It is synced before each step, so a crash is safe (rule S8). */
-import { dirname } from 'node:path';
 import type { z } from 'zod';
-import { makePrivateFolder, removeIfThere, writeAtomically } from '../base/files.ts';
+import { writePrivate } from '../base/files.ts';
 import { readJson } from '../base/json-file.ts';
 
 export interface JournalFile<Entry> {
@@ -19,10 +18,8 @@ export async function openJournal<Entry>(
   const journal: JournalFile<Entry> & { entry: Entry | null } = {
     entry: await readJson(path, schema, { remedy: `see ${manualPage}` }),
     async write(entry: Entry | null): Promise<void> {
-      await makePrivateFolder(dirname(path));
       // `writeJson` would skip an unchanged file, which an interrupted attempt may have left unsynced.
-      if (entry === null) await removeIfThere(path);
-      else await writeAtomically(path, `${JSON.stringify(entry)}\n`, 0o600);
+      await writePrivate(path, entry === null ? null : `${JSON.stringify(entry)}\n`);
       journal.entry = entry;
     },
   };

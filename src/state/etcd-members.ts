@@ -2,9 +2,8 @@
  * Persists etcd's cluster id and discovered members, so that a restarted daemon finds the same
  * etcd cluster when a configured host is down or was reinstalled.
  */
-import { dirname } from 'node:path';
 import { z } from 'zod';
-import { makePrivateFolder, writeAtomically } from '../base/files.ts';
+import { writePrivate } from '../base/files.ts';
 import { readJson } from '../base/json-file.ts';
 import type { SavedEtcdMembers, SavedMemberList } from '../store/etcd/members.ts';
 
@@ -41,11 +40,7 @@ export class EtcdMembersFile implements SavedEtcdMembers {
     const text = JSON.stringify(known);
     if (text === JSON.stringify(this.#last)) return;
     this.#last = known;
-    const save = async (): Promise<void> => {
-      await makePrivateFolder(dirname(this.#path));
-      await writeAtomically(this.#path, `${text}\n`, 0o600);
-    };
-    save().catch(() => {
+    writePrivate(this.#path, `${text}\n`).catch(() => {
       this.#last = null;
     });
   }

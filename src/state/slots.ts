@@ -1,8 +1,7 @@
 /** Persists which replication slots came from the configuration, as PostgreSQL records no owner. */
-import { dirname } from 'node:path';
 import { z } from 'zod';
 import { messageOf } from '../base/errors.ts';
-import { makePrivateFolder, writeAtomically } from '../base/files.ts';
+import { writePrivate } from '../base/files.ts';
 import { readJson } from '../base/json-file.ts';
 import { WarnOnce } from '../base/warn-once.ts';
 import type { Observation } from '../core/model/model.ts';
@@ -61,8 +60,7 @@ export class SlotsFile implements ConfiguredSlots {
     try {
       while (this.#saved !== JSON.stringify(this.#names)) {
         const text = JSON.stringify(this.#names);
-        await makePrivateFolder(dirname(this.#path));
-        await writeAtomically(this.#path, `${text}\n`, 0o600);
+        await writePrivate(this.#path, `${text}\n`);
         this.#saved = text;
         this.#warnings.see();
       }

@@ -1,7 +1,6 @@
 /** What this member knows about the archive: its own findings merged with the other members' reports. */
-import { dirname } from 'node:path';
 import * as z from 'zod';
-import { makePrivateFolder, writeAtomically } from '../../base/files.ts';
+import { writePrivate } from '../../base/files.ts';
 import { readJson } from '../../base/json-file.ts';
 import {
   type ArchiveReport,
@@ -33,8 +32,7 @@ export class ArchiveKnowledge {
   async save(): Promise<void> {
     const text = JSON.stringify({ report: this.report, collectedOn: this.collectedOn });
     if (text === this.#saved) return;
-    await makePrivateFolder(dirname(this.#path));
-    await writeAtomically(this.#path, text, 0o600);
+    await writePrivate(this.#path, text);
     this.#saved = text;
   }
 

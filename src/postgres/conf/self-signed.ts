@@ -4,7 +4,7 @@
  */
 import { join } from 'node:path';
 import type { Clock } from '../../base/clock.ts';
-import { exists, makePrivateFolder, writeAtomically } from '../../base/files.ts';
+import { exists, writePrivate } from '../../base/files.ts';
 import { runOrThrow } from '../exec/run.ts';
 
 const OPENSSL_MS = 10_000;
@@ -27,8 +27,7 @@ export async function selfSignedSettings(
   if (!(await exists(file))) {
     const request = { file: 'openssl', args: REQUEST.split(' '), clock, timeoutMs: OPENSSL_MS };
     const { stdout: keyAndCertificate } = await runOrThrow(request);
-    await makePrivateFolder(stateDir);
-    await writeAtomically(file, keyAndCertificate, 0o600);
+    await writePrivate(file, keyAndCertificate);
   }
   return { ssl: 'on', ssl_cert_file: file, ssl_key_file: file };
 }

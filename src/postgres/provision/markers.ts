@@ -6,12 +6,7 @@ import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import * as z from 'zod';
 import { messageOf } from '../../base/errors.ts';
-import {
-  makePrivateFolder,
-  readIfThere,
-  removeIfThere,
-  writeAtomically,
-} from '../../base/files.ts';
+import { readIfThere, removeIfThere, writePrivate } from '../../base/files.ts';
 import { readJson } from '../../base/json-file.ts';
 import { PostgresError } from '../postgres.ts';
 
@@ -65,8 +60,7 @@ export class Markers {
    */
   async begin(marker: WorkMarker): Promise<void> {
     try {
-      await makePrivateFolder(this.#stateDir);
-      await writeAtomically(this.#marker, `${JSON.stringify(marker)}\n`, 0o600);
+      await writePrivate(this.#marker, `${JSON.stringify(marker)}\n`);
     } catch (error) {
       throw new PostgresError(
         `cannot write in ${this.#stateDir} (tenure.state_dir): ${messageOf(error)}`,
@@ -106,8 +100,7 @@ export class Markers {
   }
 
   async setIncarnation(id: string): Promise<void> {
-    await makePrivateFolder(this.#stateDir);
-    await writeAtomically(this.#incarnation, `${id}\n`, 0o600);
+    await writePrivate(this.#incarnation, `${id}\n`);
   }
 }
 
