@@ -56,10 +56,10 @@ interface Sources {
   readonly credentials: Credentials;
   readonly postgres: DiagnosticsReader;
   readonly software: () => Promise<Known<Inventory>>;
-  readonly files?: () => Promise<Diagnostics['files']>;
-  readonly backups?: () => Promise<Diagnostics['backup']>;
-  readonly data?: () => Diagnostics['data'];
-  readonly poolers?: () => Promise<Diagnostics['poolers']> | undefined;
+  readonly files: () => Promise<Diagnostics['files']>;
+  readonly backups: () => Promise<Diagnostics['backup']>;
+  readonly data: () => Diagnostics['data'];
+  readonly poolers: () => Promise<Diagnostics['poolers']> | undefined;
 }
 
 export async function collectDiagnostics(
@@ -91,15 +91,15 @@ export async function collectDiagnostics(
     ? undefined
     : findKeptData(clock, local().postgresql.data_dir);
   const [poolers, server, etcd, backup, inventory, files, temporary] = await Promise.all([
-    inTurn(() => readPoolers?.()),
+    inTurn(() => readPoolers()),
     inTurn(() => postgres.read(earlier ? [] : others, poolerUsers(local()))),
     earlierEtcd ??
       inTurn(() =>
         inspectEtcd(credentials.tls.store, { namespace: local().namespace, scope, clock }, false),
       ),
-    inTurn(() => backups?.()),
+    inTurn(() => backups()),
     inTurn(() => software()),
-    inTurn(() => readFiles?.()),
+    inTurn(() => readFiles()),
     within(clock, TEMPORARY_MS, 'the temporary directory', temporaryFault()).catch(() => null),
   ]).finally(() => {
     overloaded = wasOverloaded();
@@ -123,7 +123,7 @@ export async function collectDiagnostics(
     ...(snapshot.sortOrder === 'different' && { sortsDifferently: true }),
     ...(snapshot.indexHold === 'outdated' && { rebuildsIndexes: true }),
     ...(temporary && { temporaryFault: temporary }),
-    data: data?.(),
+    data: data(),
     access: accessOf(snapshot),
     backup,
     formerData: await formerData,

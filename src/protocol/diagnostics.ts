@@ -376,8 +376,8 @@ export function diagnosticsSchema() {
     archive: known(archive()),
     software: known(inventorySchema()),
     logicalSlots: known(logicalSlots()),
-    /** Whether `tenure.backup` is in force, and why the repository cannot be used. Absent: unknown. */
-    backup: backupUse().optional(),
+    /** Whether `tenure.backup` is in force, and why the repository cannot be used. */
+    backup: backupUse(),
     /** The folder with this member's data from before `rejoin-site`, at a site that has been promoted since. */
     formerData: z.string().optional(),
     /** Present while the daemon cannot write to its directory for temporary files. */

@@ -112,7 +112,6 @@ it.each([
   [{ enabled: true, problem: known('pgbackrest is not installed') }, 'is not installed'],
   [{ enabled: true, problem: known(null) }, 'archive_mode is off'],
   [{ enabled: false, problem: known(null) }, 'it has no tenure.backup'],
-  [undefined, 'its release ignores'],
 ])('names in doctor a standby with %j', (backup, text) => {
   const archive = known({
     mode: 'off',

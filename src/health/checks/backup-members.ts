@@ -5,7 +5,7 @@ const IMPACT = 'While it is the primary, new commits cannot be restored and no b
 
 /** Whether a member has `tenure.backup`, from `/config` or from its file. */
 export function wantsBackups(facts: Facts): boolean {
-  return facts.members.some(({ name }) => diagnosticsOf(facts, name)?.backup?.enabled);
+  return facts.members.some(({ name }) => diagnosticsOf(facts, name)?.backup.enabled);
 }
 
 export function* checkBackupMembers(facts: Facts): Results {
@@ -50,22 +50,16 @@ function* causeOn(facts: Facts, name: string): Results<{ why: string; remedy: st
   const member = diagnosticsOf(facts, name);
   if (member === undefined) return null;
   const { backup, archive } = member;
-  if (backup?.enabled === false)
+  if (!backup.enabled)
     return {
       why: 'it has no tenure.backup',
       remedy: 'Set tenure.backup for all members with tenurectl edit-config.',
     };
-  const problem =
-    backup === undefined || backup.secondProblem ? null : yield* need(name, backup.problem);
+  const problem = backup.secondProblem ? null : yield* need(name, backup.problem);
   if (problem !== null) return { why: problem, remedy: `Remove the cause on ${name}.` };
   if (!archive.known || archive.value.mode !== 'off') return null;
-  return backup === undefined
-    ? {
-        why: 'its release ignores tenure.backup in /config',
-        remedy: `Upgrade Tenure on ${name}, and run tenurectl restart --rolling.`,
-      }
-    : {
-        why: 'archive_mode is off',
-        remedy: 'Remove any setting that turns it off, and run tenurectl restart --rolling.',
-      };
+  return {
+    why: 'archive_mode is off',
+    remedy: 'Remove any setting that turns it off, and run tenurectl restart --rolling.',
+  };
 }

@@ -75,6 +75,7 @@ export function diagnostics(name: string): Diagnostics {
     },
     api: { password: true, clientCertificates: false, allowlist: false },
     samplePasswords: [],
+    backup: { enabled: false, problem: known(null) },
     certificates: [],
     postgresCertificates: known([]),
     settings: known({
