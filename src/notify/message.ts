@@ -10,7 +10,7 @@ const toldFindingSchema = z.object({
   severity: z.enum(['error', 'warning']),
 });
 
-export const messageSchema = z.looseObject({
+const knownFields = z.object({
   id: z.string().regex(/^[\w-]+$/),
   event: z.string(),
   /** Null: the event has no duration. */
@@ -34,25 +34,11 @@ export const messageSchema = z.looseObject({
   dropped: z.int().optional(),
 });
 
+export const messageSchema = knownFields.loose();
+
 export type ToldFinding = z.infer<typeof toldFindingSchema>;
 export type Message = z.infer<typeof messageSchema>;
-export type Content = Pick<
-  Message,
-  | 'event'
-  | 'state'
-  | 'severity'
-  | 'title'
-  | 'details'
-  | 'runbook'
-  | 'writes'
-  | 'copies'
-  | 'machines'
-  | 'finding'
-  | 'findings'
-  | 'failover'
-  | 'discarded'
-  | 'dropped'
->;
+export type Content = Omit<z.infer<typeof knownFields>, 'id' | 'at'>;
 export type Outgoing = Message & { readonly cluster: string; readonly sender: string };
 
 /** Starts a line of `details` that is a shell command. */

@@ -33,24 +33,19 @@ import {
   SocketProbe,
 } from './leader-probe.ts';
 import { tryLink } from './link-trial.ts';
+import { type MemberAddress } from './member-status.ts';
 
 export type { PeerTls } from '../base/net/http.ts';
 
-export interface PeerAddress {
-  readonly name: string;
-  /** The member's published `http(s)://host:port/patroni`, or null if it has none. */
-  readonly apiUrl: string | null;
-}
-
 export interface Peers {
   /** Gets each member's status, in the order given. Takes at most `timeoutMs` in total and never rejects. */
-  ask(members: readonly PeerAddress[], timeoutMs: number): Promise<PeerFacts[]>;
+  ask(members: readonly MemberAddress[], timeoutMs: number): Promise<PeerFacts[]>;
   /**
    * Sends `POST /failsafe` to each member, asking to remain primary while etcd is unreachable. Returns the
    * replies in the order given. Takes at most `timeoutMs` in total and never rejects.
    */
   failsafe(
-    members: readonly PeerAddress[],
+    members: readonly MemberAddress[],
     body: Readonly<Record<string, unknown>>,
     timeoutMs: number,
   ): Promise<FailsafeAnswer[]>;
@@ -99,7 +94,7 @@ export class HttpPeers implements Peers {
     this.#access = access;
   }
 
-  ask(members: readonly PeerAddress[], timeoutMs: number): Promise<PeerFacts[]> {
+  ask(members: readonly MemberAddress[], timeoutMs: number): Promise<PeerFacts[]> {
     const { tls } = this.#access();
     return Promise.all(
       members.map(async ({ name, apiUrl }) => await askOne(name, apiUrl, timeoutMs, tls)),
@@ -107,7 +102,7 @@ export class HttpPeers implements Peers {
   }
 
   failsafe(
-    members: readonly PeerAddress[],
+    members: readonly MemberAddress[],
     body: Readonly<Record<string, unknown>>,
     timeoutMs: number,
   ): Promise<FailsafeAnswer[]> {
@@ -162,7 +157,7 @@ async function askOne(
 
 /** Retries once in the remaining time if there was no response at all. */
 async function requestFailsafe(
-  { name, apiUrl }: PeerAddress,
+  { name, apiUrl }: MemberAddress,
   sent: RequestPayload,
   timeoutMs: number,
   tls: PeerTls,

@@ -7,7 +7,7 @@
 
 import type { SyncWrite, TimelineReservations } from '../core/model/model.ts';
 import type { Takeover } from '../core/model/takeover.ts';
-import type { Budget, Calls, Transaction } from './calls.ts';
+import type { Budget, Calls } from './calls.ts';
 import { encodeSync } from './codec/codecs.ts';
 import {
   decodeReservations,
@@ -15,7 +15,13 @@ import {
   encodeReservations,
   type ReservationRow,
 } from './codec/tenure-keys.ts';
-import { type Compare, type KeyValue, type Operation, StoreUnavailable } from './keyvalue.ts';
+import {
+  type Compare,
+  type KeyValue,
+  type Operation,
+  StoreUnavailable,
+  type Transaction,
+} from './keyvalue.ts';
 import { leadershipCompares } from './lease-renewal.ts';
 import { putIfUnchanged } from './put-if-unchanged.ts';
 import { withoutNewest } from './reset/returned-reservations.ts';

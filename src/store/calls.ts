@@ -9,11 +9,12 @@ import {
   type CallOptions,
   type Compare,
   type Header,
-  type KeyValue,
   type KeyValueStore,
   type Operation,
+  type Range,
   StoreRefused,
   StoreUnavailable,
+  type Transaction,
 } from './keyvalue.ts';
 import { FORGET_AFTER_MS } from './reset/histories.ts';
 import { NO_RESULT, retry } from './retry.ts';
@@ -22,10 +23,6 @@ import { NO_RESULT, retry } from './retry.ts';
 const MAX_READS = 5;
 
 type Position = Pick<Header, 'clusterId' | 'revision'>;
-
-type Range = Header & { readonly kvs: readonly KeyValue[] };
-
-export type Transaction = Awaited<ReturnType<KeyValueStore['transact']>>;
 
 /** Time left for an operation of several calls. */
 export class Budget {

@@ -68,12 +68,16 @@ export interface LeaseSeconds {
   readonly grantedSeconds: number;
 }
 
+export type Range = Header & { readonly kvs: readonly KeyValue[] };
+
+export interface Transaction extends Header {
+  readonly succeeded: boolean;
+  readonly reads: readonly (KeyValue | null)[];
+}
+
 export interface KeyValueStore {
   /** Linearizable read of every key that begins with `prefix`, at one revision. */
-  range(
-    prefix: string,
-    options: CallOptions,
-  ): Promise<Header & { readonly kvs: readonly KeyValue[] }>;
+  range(prefix: string, options: CallOptions): Promise<Range>;
   /**
    * Runs `then` if all comparisons hold, and `otherwise` if not. A failed call may have taken effect
    * (`StoreUnavailable.mayHaveHappened`). A write whose outcome is unknown is never repeated at this level.
@@ -83,9 +87,7 @@ export interface KeyValueStore {
     then: readonly Operation[],
     otherwise: readonly Operation[],
     options: CallOptions,
-  ): Promise<
-    Header & { readonly succeeded: boolean; readonly reads: readonly (KeyValue | null)[] }
-  >;
+  ): Promise<Transaction>;
   /** Grants a lease under an id of our choice; returns the TTL that was really granted. */
   grant(
     leaseId: string,

@@ -11,12 +11,8 @@ import { TRIAL_BYTES, TRIAL_HANDSHAKES } from '../../src/core/takeover/links.ts'
 import type { Runtime } from '../../src/ha/runtime.ts';
 import type { LeaderProbe, OnReport, ProbeTarget, Reach } from '../../src/peers/leader-probe.ts';
 import { HANDSHAKE_MS, TRANSFER_MS } from '../../src/peers/link-trial.ts';
-import {
-  type FailsafeAnswer,
-  type PeerAddress,
-  type Peers,
-  peerFacts,
-} from '../../src/peers/peers.ts';
+import { type MemberAddress } from '../../src/peers/member-status.ts';
+import { type FailsafeAnswer, type Peers, peerFacts } from '../../src/peers/peers.ts';
 import type { StatusSource } from '../../src/status/status.ts';
 import type { DaemonProcess } from './process.ts';
 import type { Machine, World } from './world.ts';
@@ -66,7 +62,7 @@ export class SimPeers implements Peers {
     this.#api = api;
   }
 
-  ask(members: readonly PeerAddress[], timeoutMs: number): Promise<PeerFacts[]> {
+  ask(members: readonly MemberAddress[], timeoutMs: number): Promise<PeerFacts[]> {
     this.#world.witness.asks(this.#node);
     return Promise.all(
       members.map(async ({ name, apiUrl }) => {
@@ -85,7 +81,7 @@ export class SimPeers implements Peers {
   }
 
   failsafe(
-    members: readonly PeerAddress[],
+    members: readonly MemberAddress[],
     body: Readonly<Record<string, unknown>>,
     timeoutMs: number,
   ): Promise<FailsafeAnswer[]> {

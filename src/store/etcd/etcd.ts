@@ -19,6 +19,8 @@ import {
   LeaseGone,
   type LeaseSeconds,
   type Operation,
+  type Range,
+  type Transaction,
 } from '../keyvalue.ts';
 import { Endpoints, type EtcdOptions } from './endpoints.ts';
 import { StreamEnded } from './failures.ts';
@@ -36,10 +38,7 @@ export class EtcdKeyValueStore implements KeyValueStore {
     this.#clock = clock;
   }
 
-  async range(
-    prefix: string,
-    options: CallOptions,
-  ): Promise<Header & { readonly kvs: readonly KeyValue[] }> {
+  async range(prefix: string, options: CallOptions): Promise<Range> {
     const request = { key: Buffer.from(prefix), range_end: rangeEnd(prefix) };
     const answer = await this.#endpoints.call('read', 'read', options, (client, deadline) =>
       client.kv.range(request, deadline),
@@ -52,9 +51,7 @@ export class EtcdKeyValueStore implements KeyValueStore {
     then: readonly Operation[],
     otherwise: readonly Operation[],
     options: CallOptions,
-  ): Promise<
-    Header & { readonly succeeded: boolean; readonly reads: readonly (KeyValue | null)[] }
-  > {
+  ): Promise<Transaction> {
     const writes = [...then, ...otherwise].some((operation) => !('get' in operation));
     const request = {
       compare: compare.map(compareOf),

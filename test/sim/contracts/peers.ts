@@ -1,7 +1,8 @@
 /** What {@link Peers} promise the agent; run against real APIs and against the simulator's. */
 import { expect, test } from 'vitest';
 import type { FailsafeRequest } from '../../../src/ha/failsafe/promises.ts';
-import type { PeerAddress, Peers } from '../../../src/peers/peers.ts';
+import { type MemberAddress } from '../../../src/peers/member-status.ts';
+import type { Peers } from '../../../src/peers/peers.ts';
 import type { Snapshot } from '../../../src/status/status.ts';
 import { primary, replica } from '../../api/snapshots.ts';
 
@@ -56,7 +57,7 @@ const SHORT_MS = 100;
 const named = (name: string): Daemon => new Daemon({ ...replica(), name });
 
 export function describePeers(subject: () => PeersSubject): void {
-  const members = async (...daemons: readonly Daemon[]): Promise<PeerAddress[]> =>
+  const members = async (...daemons: readonly Daemon[]): Promise<MemberAddress[]> =>
     Promise.all(
       daemons.map(async (daemon) => ({
         name: daemon.shown.name,
@@ -112,7 +113,10 @@ export function describePeers(subject: () => PeersSubject): void {
 
   test('the answer of another member is none', async () => {
     const [n2] = await members(named('n2'));
-    const [facts] = await subject().peers.ask([{ ...n2, name: 'n3' } as PeerAddress], PATIENCE_MS);
+    const [facts] = await subject().peers.ask(
+      [{ ...n2, name: 'n3' } as MemberAddress],
+      PATIENCE_MS,
+    );
     expect(facts).toEqual({
       name: 'n3',
       answer: { known: false, why: 'the answer is from n2' },

@@ -4,7 +4,8 @@
  */
 import type { Clock } from '../../../src/base/clock.ts';
 import { slotName } from '../../../src/core/model/names.ts';
-import type { PeerAddress, Peers } from '../../../src/peers/peers.ts';
+import { type MemberAddress } from '../../../src/peers/member-status.ts';
+import type { Peers } from '../../../src/peers/peers.ts';
 import { keysOf } from '../../../src/store/codec/keys.ts';
 import { StoreUnavailable } from '../../../src/store/keyvalue.ts';
 import type { DaemonProcess } from '../process.ts';
@@ -355,7 +356,7 @@ export class Patroni {
 
   async #ask(members: readonly MemberRecord[]): ReturnType<Peers['ask']> {
     const { machine, peers } = this.#options;
-    const others: readonly PeerAddress[] = members.filter(({ name }) => name !== machine.name);
+    const others: readonly MemberAddress[] = members.filter(({ name }) => name !== machine.name);
     return await peers.ask(others, PEERS_MS);
   }
 
