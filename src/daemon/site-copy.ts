@@ -20,7 +20,7 @@ import { type JournalFile, openJournal } from '../replacement/journal.ts';
 import { forgetFormerData } from '../replacement/member-state.ts';
 import type { ClusterStore } from '../store/cluster.ts';
 import { discardAll } from '../upgrade/directories.ts';
-import { findBinDir, usualBinDirs } from '../upgrade/programs.ts';
+import { findBinDir } from '../upgrade/programs.ts';
 import {
   discardKept,
   giveUpData,
@@ -217,9 +217,7 @@ export class SiteCopier {
     const upstream = await this.#askSources(order, view, step);
     await this.#discards(order, step, await presentData(parts));
     await keepDiscardedWal(upstream);
-    const named = order.binDir ? [order.binDir] : [];
-    const candidates = [...named, ...usualBinDirs(parts, order.version)];
-    return await findBinDir(parts, order.version, candidates);
+    return await findBinDir(parts, order.version, order.binDir);
   }
 
   /** @throws Error the data can be neither kept nor deleted */

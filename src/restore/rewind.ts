@@ -36,8 +36,6 @@ import { recordedWarnings, updateSwitch, type Work } from './record.ts';
 import { dropClone } from './replace-data.ts';
 import { WAL_SHARE, whyNotRewound } from './rewind-plan.ts';
 
-type Outcome = { readonly kind: 'rewound' } | { readonly kind: 'failed'; readonly why: string };
-
 /** Tries once. @returns true if the data directory has the rewound data, false if it is ready for a clone */
 export async function rewindAbandoned(work: Work, progress: Progress): Promise<boolean> {
   const { journalFile, signal } = work;
@@ -46,14 +44,11 @@ export async function rewindAbandoned(work: Work, progress: Progress): Promise<b
   const view = await work.context.store.read();
   // Any error ends in a clone, even an unexpected one. A standby that is rewound is never a keeper, so a clone
   // loses nothing, whereas an error that repeats itself would leave the cluster without this standby.
-  const outcome = await rewind(work, journal, view, progress).then(
-    (): Outcome => ({ kind: 'rewound' }),
-    (error: unknown): Outcome => ({ kind: 'failed', why: messageOf(error) }),
-  );
+  const failure = await rewind(work, journal, view, progress).then(() => null, messageOf);
   signal.throwIfAborted();
-  if (outcome.kind === 'failed') await prepareForClone(work, journal, view, outcome.why);
+  if (failure !== null) await prepareForClone(work, journal, view, failure);
   await journalFile.write({ ...journal, rewind: undefined });
-  return outcome.kind === 'rewound';
+  return failure === null;
 }
 
 /** Removes what a failed rewind has left, and records in etcd that this member is cloned instead. */

@@ -41,7 +41,7 @@ import {
 } from './inventory.ts';
 import { obstacleToLinking } from './link.ts';
 import { type Conversion, checkBesideServer, createCluster, pluginsToAllow } from './pg-upgrade.ts';
-import { findBinDir, presentBinDir, toolsIn, UPGRADE_TOOLS, usualBinDirs } from './programs.ts';
+import { findBinDir, findUpgradeBinDir, presentBinDir, toolsIn } from './programs.ts';
 import { CARRIES_SLOTS, findUnreadSlots } from './slot-checks.ts';
 import type { StepContext } from './steps.ts';
 
@@ -65,7 +65,7 @@ async function checkRollback(
   { parts, journalFile: { entry: journal } }: StepContext,
   { version }: CheckRequest,
 ): Promise<UpgradeCheck> {
-  await findBinDir(parts, version, usualBinDirs(parts, version));
+  await findBinDir(parts, version);
   const isUntouched =
     journal?.former.version === version &&
     !journal.converted &&
@@ -93,12 +93,7 @@ async function checkUpgrade(
   if (version > NEWEST_VERSION)
     throw new Error(`Tenure works with PostgreSQL up to ${NEWEST_VERSION}`);
   const dataDir = await realDataDir(parts.places);
-  const newBinDir = await findBinDir(
-    parts,
-    version,
-    binDir === undefined ? usualBinDirs(parts, version) : [binDir],
-    UPGRADE_TOOLS,
-  );
+  const newBinDir = await findUpgradeBinDir(parts, version, binDir);
   const databases = await readDatabases(parts, inventory);
   const carries = inventory.version >= CARRIES_SLOTS;
   const installed = await readInstalled(parts, newBinDir, version, databases, carries);

@@ -49,7 +49,7 @@ import type { Journal } from './journal.ts';
 import { leaveLinkFiles } from './link-files.ts';
 import { readNextTransactionId, requireNoTransactionSince } from './old-transactions.ts';
 import { type Conversion, convert, createCluster } from './pg-upgrade.ts';
-import { findBinDir, presentBinDir, UPGRADE_TOOLS, usualBinDirs, type Work } from './programs.ts';
+import { findUpgradeBinDir, presentBinDir, type Work } from './programs.ts';
 import { CARRIES_SLOTS } from './slot-checks.ts';
 
 /** How long the keeper may receive nothing while it lacks the shutdown checkpoint, ms. */
@@ -79,12 +79,7 @@ export async function prepare(work: Work, upgrade: Upgrade): Promise<Prepared> {
   if (await holdsData(dataDir))
     throw new Error(`${workFolder(dataDir)} holds data of an earlier upgrade`);
   const oldBinDir = presentBinDir(parts, former.version);
-  const newBinDir = await findBinDir(
-    parts,
-    version,
-    binDir === undefined ? usualBinDirs(parts, version) : [binDir],
-    UPGRADE_TOOLS,
-  );
+  const newBinDir = await findUpgradeBinDir(parts, version, binDir);
   const folder = scratchFolder(dataDir);
   const conversion = { ...work, dataDir, inventory, version, oldBinDir, newBinDir, folder };
   const journal = {

@@ -18,7 +18,7 @@ const DAEMON_TOOLS = [
   'pg_basebackup',
   'pg_rewind',
 ] as const;
-export const UPGRADE_TOOLS = [
+const UPGRADE_TOOLS = [
   'initdb',
   'pg_upgrade',
   'pg_resetwal',
@@ -28,7 +28,7 @@ export const UPGRADE_TOOLS = [
 ] as const;
 
 /** The directory of an earlier upgrade, the present one with the version replaced, and those of Debian and Red Hat. */
-export function usualBinDirs(parts: Parts, version: number): string[] {
+function usualBinDirs(parts: Parts, version: number): string[] {
   const recorded = readVersions(parts.places.stateDir)?.binDirs[version];
   return [
     ...new Set([
@@ -40,8 +40,19 @@ export function usualBinDirs(parts: Parts, version: number): string[] {
   ];
 }
 
+/** The programs that a daemon needs, in `named` or else in a usual directory. */
+export function findBinDir(parts: Parts, version: number, named?: string): Promise<string> {
+  return firstBinDir(parts, version, [...(named ? [named] : []), ...usualBinDirs(parts, version)]);
+}
+
+/** Also the programs of an upgrade. If the operator has named a directory, no other one is tried. */
+export function findUpgradeBinDir(parts: Parts, version: number, named?: string): Promise<string> {
+  const candidates = named === undefined ? usualBinDirs(parts, version) : [named];
+  return firstBinDir(parts, version, candidates, UPGRADE_TOOLS);
+}
+
 /** The first directory that holds this version. @throws Error that names the directories */
-export async function findBinDir(
+async function firstBinDir(
   parts: Parts,
   version: number,
   candidates: readonly string[],

@@ -19,7 +19,7 @@ import { moveAside, moveIntoPlace, takeOverWalDirectory, versionFolder } from '.
 import type { Journal } from './journal.ts';
 import { disableKeptSubscriptions } from './kept-subscriptions.ts';
 import { finishReplay, removeLinkFiles } from './link.ts';
-import { findBinDir, presentBinDir, usualBinDirs, type Work } from './programs.ts';
+import { findBinDir, presentBinDir, type Work } from './programs.ts';
 
 const POLL_MS = 200;
 
@@ -50,11 +50,7 @@ export async function stopForSwitch(
     throw new Error(
       `the data of PostgreSQL ${target.version} are not in ${versionFolder(dataDir, target.version)}`,
     );
-  const named = rollback || upgrade.binDir === undefined ? [] : [upgrade.binDir];
-  const binDir = await findBinDir(parts, target.version, [
-    ...named,
-    ...usualBinDirs(parts, target.version),
-  ]);
+  const binDir = await findBinDir(parts, target.version, rollback ? undefined : upgrade.binDir);
   return {
     id,
     step: 'switching',
