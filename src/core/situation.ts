@@ -221,3 +221,8 @@ export function leaderlessMs({ observation }: Situation): number {
     ? 0
     : observation.now - observation.memory.leaderlessSince;
 }
+
+/** The cluster's system identifier. Undefined: `/initialize` has none. */
+export function systemOf({ initialize }: ClusterView): string | undefined {
+  return initialize.kind === 'initialized' ? initialize.systemIdentifier : undefined;
+}

@@ -12,7 +12,6 @@ export interface Restriction {
 
 /** @param text the state file, which keeps the restriction over a restart without etcd */
 export function parseRestriction(text: string | null): Restriction | null {
-  if (text === null) return null;
   const schema = z.object({ clients: z.array(z.string()), machines: z.array(z.string()) });
   return decodeJson(text, schema) ?? null;
 }

@@ -192,3 +192,6 @@ export function mayBePrimary(facts: Facts, name: string): boolean {
 
 /** The host of a URL or of host:port. */
 export const hostIn = (address = ''): string => address.replace(/^\w+:\/\/|:\d+$|[[\]]/g, '');
+
+export const machinesOf = ({ services }: Facts): readonly MachineReport[] =>
+  services?.known ? services.value : [];

@@ -167,8 +167,8 @@ export class Markers {
       this.onReadOnly();
       return;
     }
-    const marker = value === null ? null : decode(value);
-    if (marker === null) {
+    const marker = decodeJson(value, schema);
+    if (marker === undefined) {
       this.#drop(key);
       return;
     }
@@ -177,8 +177,4 @@ export class Markers {
     for (const { address } of marker.routes) this.#routes.add(`${marker.pooler} ${address}`);
     this.#onMarker();
   }
-}
-
-function decode(value: string): Marker | null {
-  return decodeJson(value, schema) ?? null;
 }

@@ -30,6 +30,7 @@
 import type { Known } from '../core/model/known.ts';
 import type { ClusterView } from '../core/model/model.ts';
 import type { Upgrade } from '../core/model/upgrade.ts';
+import { systemOf } from '../core/situation.ts';
 import type { CommonFacts } from '../replacement/driver.ts';
 import type { Journal } from './journal.ts';
 
@@ -136,8 +137,4 @@ export function cloneHold(
   return upgrade.keeper === name && upgrade.keeperWaits === true && upgrade.phase !== 'finished'
     ? `keeping the data of PostgreSQL ${journal.former.version}; this member is cloned after tenurectl upgrade --finish`
     : `waiting for this member's turn to be ${journal.links ? 'linked' : 'cloned'} on PostgreSQL ${journal.target.version}`;
-}
-
-function systemOf({ initialize }: ClusterView): string | undefined {
-  return initialize.kind === 'initialized' ? initialize.systemIdentifier : undefined;
 }

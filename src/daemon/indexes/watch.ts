@@ -7,8 +7,9 @@
  */
 import { join } from 'node:path';
 import { within } from '../../base/clock.ts';
-import { messageOf, orElse } from '../../base/errors.ts';
+import { messageOf } from '../../base/errors.ts';
 import { exists } from '../../base/files.ts';
+import { decodeJson } from '../../base/json-file.ts';
 import { WarnOnce } from '../../base/warn-once.ts';
 import type { SqlFacts } from '../../core/model/model.ts';
 import type { Upgrade } from '../../core/model/upgrade.ts';
@@ -64,8 +65,7 @@ export class IndexWatch implements Admission {
   }
 
   async load(): Promise<void> {
-    const text = (await this.#file.load()) ?? '{}';
-    this.#record = orElse(() => recordSchema.parse(JSON.parse(text)), {});
+    this.#record = decodeJson(await this.#file.load(), recordSchema) ?? {};
     if (this.#record.holdsClients) this.#hold('outdated');
     else this.#isServed = await exists(this.#parts.places.postmasterPid);
   }

@@ -1,5 +1,6 @@
 /** Commits that a failover can lose although standbys are synchronous, because synchronous_commit is below `on`. */
 import { IMPORT_NAME } from '../../core/slots/consumer-slots.ts';
+import { hasSynchronousState } from '../../protocol/cluster-status.ts';
 import type { CommitSettingFacts, Diagnostics } from '../../protocol/diagnostics.ts';
 import {
   diagnosticsOf,
@@ -124,11 +125,7 @@ function* checkSubscription(
 ): Results {
   // An import ends at a failover, and compares the rows.
   if (!facts.status.known || facts.members.length < 2 || IMPORT_NAME.test(name)) return;
-  const waits =
-    isInSynchronousMode(facts) ||
-    facts.status.value.members.some(({ replication }) =>
-      ['sync', 'quorum'].includes(replication?.syncState ?? ''),
-    );
+  const waits = isInSynchronousMode(facts) || facts.status.value.members.some(hasSynchronousState);
   if (waits && !isWeak(value)) return;
   const what = `subscription ${name} in database ${database}`;
   const alter = step(

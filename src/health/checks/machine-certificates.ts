@@ -2,8 +2,15 @@
 import { EXPIRY_WARNING_MS, lifetimeMs } from '../../base/net/certificates.ts';
 import { serviceCommand, sudo } from '../../base/system-commands.ts';
 import type { Validity } from '../../protocol/diagnostics.ts';
-import type { MachineReport } from '../../protocol/machine-services.ts';
-import { type Facts, type Finding, hasOwnEtcd, type Results, type Step, step } from '../facts.ts';
+import {
+  type Facts,
+  type Finding,
+  hasOwnEtcd,
+  machinesOf,
+  type Results,
+  type Step,
+  step,
+} from '../facts.ts';
 
 const AUTHORITY = 'ca.crt';
 /** Diagnostics may be this old, and show a certificate that has been renewed since. */
@@ -19,9 +26,6 @@ export interface Certificate {
   /** By tenure-machine, halfway through its life. */
   readonly renewed?: boolean;
 }
-
-const machinesOf = ({ services }: Facts): readonly MachineReport[] =>
-  services?.known ? services.value : [];
 
 const issuedAt = (dates: Validity): number => Date.parse(dates.notAfter) - lifetimeMs(dates);
 

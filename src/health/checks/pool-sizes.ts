@@ -1,10 +1,11 @@
 /** Whether the poolers' server connections fit into the primary's max_connections, and every pool gets some. */
 import { logCommand } from '../../base/system-commands.ts';
-import type { MachineReport, StarvedPool } from '../../protocol/machine-services.ts';
+import type { StarvedPool } from '../../protocol/machine-services.ts';
 import {
   diagnosticsOf,
   type Facts,
   leaderOf,
+  machinesOf,
   type Results,
   type Step,
   statusOf,
@@ -14,9 +15,6 @@ import { editConfig } from '../remedies.ts';
 
 const OVERBOOKED = { id: 'poolers.overbooked', severity: 'warning', member: null } as const;
 const RAISE = 'raise max_connections, which needs a restart.';
-
-const machinesOf = ({ services }: Facts): readonly MachineReport[] =>
-  services?.known ? services.value : [];
 
 /** Null unless the machines run PgBouncer without `tenure.pools`. */
 export function sharePools(facts: Facts): Step | null {

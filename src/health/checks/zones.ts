@@ -1,6 +1,7 @@
 /** Whether the cluster would survive the loss of the leader's zone, where `synchronous_cross_zone` asks for that. */
 import { zoneOf } from '../../core/model/tags.ts';
 import type { MemberStatus } from '../../protocol/cluster-status.ts';
+import { hasSynchronousState } from '../../protocol/cluster-status.ts';
 import { diagnosticsOf, type Facts, leaderOf, mayBePrimary, type Results, step } from '../facts.ts';
 import { askWhy, editConfig, editLocalFile } from '../remedies.ts';
 
@@ -40,7 +41,7 @@ function* checkStandbys(facts: Facts, members: readonly MemberStatus[]): Results
   if (zone === null) return;
   const remote = members
     .filter(({ tags }) => ![null, zone].includes(zoneOf(tags)))
-    .filter(({ replication }) => ['sync', 'quorum'].includes(replication?.syncState ?? ''));
+    .filter(hasSynchronousState);
   const [first] = remote;
   if (first === undefined)
     yield {

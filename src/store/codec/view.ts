@@ -67,6 +67,7 @@ export function decodeView(
   const at = (key: string): [KeyValue | undefined, Report] => [found.get(key), problems.about(key)];
   const [initialize, reportInitialize] = at(keys.initialize);
   const owner = found.get(keys.bootstrap)?.value ?? null;
+  const demotion = decodeHandover(...at(keys.demotion));
   const upgrade = decodeUpgrade(...at(keys.upgrade));
   const restore = decodeRestore(...at(keys.restore));
   const decoded = deepFreeze({
@@ -91,7 +92,7 @@ export function decodeView(
       [keys.leader, keys.status, keys.history].map((key) => found.get(key)),
     ),
     floor: before.floor.readOne(...at(keys.floor), decodeHandover) ?? null,
-    ...demotionOf(decodeHandover(...at(keys.demotion))),
+    ...(demotion && { demotion }),
     unconfirmed: decodeUnconfirmed(...at(keys.unconfirmed)),
     ...decodeTakeoverKeys(keys, kvs, problems),
     ...decodeHealthLists(keys, at),
@@ -160,8 +161,4 @@ function decodeMembers(
     },
   );
   return [...members].sort((one, other) => (one.name < other.name ? -1 : 1));
-}
-
-function demotionOf(demotion: ClusterView['handover']): Pick<ClusterView, 'demotion'> {
-  return demotion === null ? {} : { demotion };
 }

@@ -10,6 +10,7 @@ import type {
   TimelineReservations,
 } from '../../core/model/model.ts';
 import { synchronousModeOf } from '../../core/model/settings.ts';
+import { systemOf } from '../../core/situation.ts';
 import {
   commonGuarantee,
   electedFor,
@@ -261,10 +262,6 @@ function leadsSince({ leader, members }: ClusterView, revision: number): boolean
   const record = members.find(({ name }) => name === leader?.name);
   const serves = record?.role === 'primary' && record.state === 'running';
   return serves && record.modRevision > revision;
-}
-
-function systemOf({ initialize }: ClusterView): string | undefined {
-  return initialize.kind === 'initialized' ? initialize.systemIdentifier : undefined;
 }
 
 function newestOf({ timelines, history }: ClusterView): Newest {

@@ -1,5 +1,6 @@
 /** The keys with which the new etcd begins. Pure. */
 import type { Tree } from '../../../base/objects.ts';
+import { systemOf } from '../../../core/situation.ts';
 import { recordedTimeline } from '../../../core/timeline/reservations.ts';
 import { NAMESPACE } from '../../../machines/cluster.ts';
 import { replaceAddresses } from '../../../machines/recovery/addresses.ts';
@@ -22,7 +23,6 @@ import { drainedKey } from '../../../store/codec/drained-keys.ts';
 import { keysOf } from '../../../store/codec/keys.ts';
 import { encodeReservations } from '../../../store/codec/tenure-keys.ts';
 import { endsProcedure, newRestore, newUpgrade } from './open-changes.ts';
-import { systemOf } from './plan.ts';
 import { mayHaveConsumersAhead, type Plan } from './plan-text.ts';
 
 /** The lost machines may have been promoted unseen, or may be when they return (rule S6). */

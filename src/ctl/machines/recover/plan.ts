@@ -4,6 +4,7 @@ import { serviceCommand } from '../../../base/system-commands.ts';
 import { isAhead } from '../../../core/model/history.ts';
 import { formatLsn } from '../../../core/model/lsn.ts';
 import type { ClusterView } from '../../../core/model/model.ts';
+import { systemOf } from '../../../core/situation.ts';
 import { holdText } from '../../../machines/recovery/hold.ts';
 import {
   type KeptKeys,
@@ -124,9 +125,6 @@ function addressProblems({ survivors }: Situation, moves: Moves): string[] {
     }),
   ];
 }
-
-export const systemOf = ({ initialize }: ClusterView): string | undefined =>
-  initialize.kind === 'initialized' ? initialize.systemIdentifier : undefined;
 
 export const hasAbandonedData = ({ restore }: ClusterView, { system, timeline }: Data): boolean =>
   restore?.last?.system === system && timeline < restore.last.timeline;
