@@ -23,3 +23,24 @@ export class Background {
       .then(() => this.#notBefore.set(what, this.#clock.now() + pauseMs));
   }
 }
+
+/**
+ * Returns a function that starts `work` without waiting for it, unless it runs or began less than `everyMs` ago.
+ * A failure is ignored.
+ */
+export function throttled<Args extends unknown[]>(
+  clock: Pick<Clock, 'now'>,
+  everyMs: number,
+  work: (...args: Args) => Promise<unknown>,
+): (...args: Args) => void {
+  let notBefore = Number.NEGATIVE_INFINITY;
+  return (...args) => {
+    const now = clock.now();
+    if (now < notBefore) return;
+    notBefore = Number.POSITIVE_INFINITY;
+    const ended = (): void => {
+      notBefore = now + everyMs;
+    };
+    work(...args).then(ended, ended);
+  };
+}

@@ -16,7 +16,7 @@ import {
 import { watchCertificateExpiry } from './cert-expiry.ts';
 import { EtcdUrls } from './etcd-urls.ts';
 import { type Access, accessOf, lacksPassword, memberFiles } from './member-access.ts';
-import { RenewedFiles } from './renewed-files.ts';
+import { renewalCheck } from './renewed-files.ts';
 
 /** Timeout for the request to this daemon's own REST API. */
 const SELF_CHECK_MS = 2000;
@@ -39,8 +39,8 @@ export interface CredentialsOptions {
 
 export class Credentials {
   readonly #options: CredentialsOptions;
-  readonly #storeFiles: RenewedFiles;
-  readonly #memberFiles: RenewedFiles;
+  readonly #checkStoreFiles: () => void;
+  readonly #checkMemberFiles: () => void;
   readonly #storeUrls: EtcdUrls;
   #tls: TlsInForce;
   #access: Access;
@@ -61,7 +61,7 @@ export class Credentials {
         return used;
       },
     });
-    this.#storeFiles = new RenewedFiles({
+    this.#checkStoreFiles = renewalCheck({
       clock,
       files: () => {
         const { cacert, cert, key } = local().etcd3;
@@ -69,7 +69,7 @@ export class Credentials {
       },
       renew: async () => this.#renewStore(readTls(local())),
     });
-    this.#memberFiles = new RenewedFiles({
+    this.#checkMemberFiles = renewalCheck({
       clock,
       files: () => memberFiles(local()),
       renew: async () => this.#renewMembers(readTls(local())),
@@ -96,7 +96,7 @@ export class Credentials {
 
   /** Checks in the background for renewed files, after a request to etcd has failed. */
   checkEtcdFiles(): void {
-    this.#storeFiles.checkSoon();
+    this.#checkStoreFiles();
   }
 
   /**
@@ -110,8 +110,8 @@ export class Credentials {
       () => expiring(local(), this.#tls),
       log,
       () => {
-        this.#memberFiles.checkSoon();
-        this.#storeFiles.checkSoon();
+        this.#checkMemberFiles();
+        this.#checkStoreFiles();
       },
     );
   }

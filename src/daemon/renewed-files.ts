@@ -4,6 +4,7 @@
  * reloaded before the server knew it.
  */
 import { stat } from 'node:fs/promises';
+import { throttled } from '../base/background.ts';
 import { type Clock, within } from '../base/clock.ts';
 
 /** Minimum interval between checks. */
@@ -18,33 +19,14 @@ export interface RenewedFilesOptions {
   readonly renew: () => Promise<void>;
 }
 
-export class RenewedFiles {
-  readonly #options: RenewedFilesOptions;
-  #checkedAt = Number.NEGATIVE_INFINITY;
-  #checking = false;
-
-  constructor(options: RenewedFilesOptions) {
-    this.#options = options;
-  }
-
-  /** Starts a check in the background, for example after a connection has failed or was refused. */
-  checkSoon(): void {
-    const now = this.#options.clock.now();
-    if (this.#checking || now - this.#checkedAt < CHECK_INTERVAL_MS) return;
-    this.#checkedAt = now;
-    this.#checking = true;
-    this.#check()
-      // A file may be half written or briefly missing. The next check tries again.
-      .catch(() => undefined)
-      .finally(() => {
-        this.#checking = false;
-      });
-  }
-
-  async #check(): Promise<void> {
-    const { clock, files, renew } = this.#options;
+/**
+ * Returns a function that starts a check in the background, for example after a connection has failed or was refused.
+ * A file may be half written or briefly missing. The next check tries again.
+ */
+export function renewalCheck({ clock, files, renew }: RenewedFilesOptions): () => void {
+  return throttled(clock, CHECK_INTERVAL_MS, async () => {
     // `renew` reads synchronously, so first make sure that the disk does not hang.
     await within(clock, DISK_MS, 'certificates', Promise.all(files().map((path) => stat(path))));
     await renew();
-  }
+  });
 }

@@ -1,4 +1,6 @@
 /** A new primary makes its first checkpoint at once: rejoining members wait for it (field D47). */
+
+import { throttled } from '../base/background.ts';
 import type { Memory } from '../core/model/memory.ts';
 import type { Settings } from '../core/model/settings.ts';
 import { commitsComeFirst } from '../core/sync/streaming.ts';
@@ -18,27 +20,25 @@ interface Options {
 
 export class FirstCheckpoint {
   readonly #options: Options;
-  readonly #onDone: () => void;
-  #running = false;
+  readonly #start: () => void;
 
   constructor(options: Options, onDone: () => void) {
     this.#options = options;
-    this.#onDone = onDone;
+    const { sources, log } = options;
+    this.#start = throttled(sources.clock, 0, () =>
+      sources.postgres
+        .checkpoint(TIMEOUT_MS)
+        .then(onDone, (error: unknown) =>
+          log('warning', `the checkpoint after the promotion failed: ${String(error)}`),
+        ),
+    );
   }
 
   /** Starts the checkpoint if it is due, without waiting for it. */
   startIfDue({ streaming }: Memory): void {
-    const { status, sources, settings, log } = this.#options;
-    if (this.#running || checkpointDone(status)) return;
+    const { status, sources, settings } = this.#options;
+    if (checkpointDone(status)) return;
     if (commitsComeFirst(streaming, settings().synchronousMode, sources.clock.now())) return;
-    this.#running = true;
-    void sources.postgres
-      .checkpoint(TIMEOUT_MS)
-      .then(this.#onDone, (error: unknown) =>
-        log('warning', `the checkpoint after the promotion failed: ${String(error)}`),
-      )
-      .finally(() => {
-        this.#running = false;
-      });
+    this.#start();
   }
 }

@@ -2,7 +2,7 @@
 import { statSync } from 'node:fs';
 import { setImmediate as turn } from 'node:timers/promises';
 import { expect, it, vi } from 'vitest';
-import { RenewedFiles } from '../../src/daemon/renewed-files.ts';
+import { renewalCheck } from '../../src/daemon/renewed-files.ts';
 import { ManualClock } from '../store/manual-clock.ts';
 
 // The clock here does not wait for a real disk.
@@ -18,10 +18,10 @@ function scene(paths: readonly string[]) {
     reads += 1;
     throw new Error('half written');
   };
-  const files = new RenewedFiles({ clock, files: () => paths, renew });
+  const check = renewalCheck({ clock, files: () => paths, renew });
   const failing = async (ms: number): Promise<void> => {
     for (let gone = 0; gone < ms; gone += 500) {
-      files.checkSoon();
+      check();
       clock.advance(500);
       await turn();
     }

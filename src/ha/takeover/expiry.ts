@@ -3,20 +3,23 @@
  * etcd election gives every lease its full ttl again. Each member counts from its first read of a record, so no
  * record is deleted early (rules S10, S13).
  */
+
+import { throttled } from '../../base/background.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { ClusterView } from '../../core/model/model.ts';
 import type { Store } from '../../store/store.ts';
 
 export class TakeoverExpiry {
   readonly #clock: Clock;
-  readonly #store: Pick<Store, 'deleteTakeover'>;
+  readonly #delete: (timeline: number, modRevision: number) => void;
   /** When each record was first read, in monotonic ms. */
   #firstReadAt = new Map<string, number>();
-  #deleting = false;
 
   constructor(clock: Clock, store: Pick<Store, 'deleteTakeover'>) {
     this.#clock = clock;
-    this.#store = store;
+    this.#delete = throttled(clock, 0, (timeline, modRevision) =>
+      store.deleteTakeover(timeline, modRevision),
+    );
   }
 
   /** Call after each read of the HA loop. A deletion that fails is repeated after the next read. */
@@ -28,14 +31,7 @@ export class TakeoverExpiry {
       const id = `${timeline} ${expiry.modRevision}`;
       const since = before.get(id) ?? now;
       this.#firstReadAt.set(id, since);
-      if (now - since > expiry.afterMs) void this.#delete(timeline, expiry.modRevision);
+      if (now - since > expiry.afterMs) this.#delete(timeline, expiry.modRevision);
     }
-  }
-
-  async #delete(timeline: number, modRevision: number): Promise<void> {
-    if (this.#deleting) return;
-    this.#deleting = true;
-    await this.#store.deleteTakeover(timeline, modRevision).catch(() => undefined);
-    this.#deleting = false;
   }
 }

@@ -1,6 +1,7 @@
 /** Notices that a package upgrade has replaced the running server's program or one of its libraries. */
 import type { Stats } from 'node:fs';
 import { stat } from 'node:fs/promises';
+import { throttled } from '../../base/background.ts';
 import { replacedFilesOf } from '../../base/replaced-files.ts';
 import { type Binaries, isOutdated } from '../../core/model/binaries.ts';
 import { run } from '../exec/run.ts';
@@ -21,8 +22,8 @@ interface Server {
 export class InstalledBinaries {
   readonly #parts: Pick<Parts, 'clock' | 'tools'>;
   readonly #wake: (why: string) => void;
-  #checking = false;
-  #checkedAt = Number.NEGATIVE_INFINITY;
+  /** A check fails if the postmaster has exited. */
+  readonly #checkSoon: (server: Server) => void;
   #result: { readonly pid: number; readonly binaries: Binaries } | null = null;
   /** Finding the program blocks the event loop, so it is done once for each postmaster. */
   #program: { readonly pid: number; readonly path: string } | null = null;
@@ -33,20 +34,12 @@ export class InstalledBinaries {
   constructor(parts: Pick<Parts, 'clock' | 'tools'>, wake: (why: string) => void) {
     this.#parts = parts;
     this.#wake = wake;
+    this.#checkSoon = throttled(parts.clock, CHECK_EVERY_MS, (server) => this.#check(server));
   }
 
   /** Starts a check and returns the result of the previous one. Undefined: not known yet. */
   latest(server: Server): Binaries | undefined {
-    const now = this.#parts.clock.now();
-    if (!this.#checking && now - this.#checkedAt >= CHECK_EVERY_MS) {
-      [this.#checking, this.#checkedAt] = [true, now];
-      this.#check(server)
-        // The postmaster has exited.
-        .catch(() => undefined)
-        .finally(() => {
-          this.#checking = false;
-        });
-    }
+    this.#checkSoon(server);
     return this.#result?.pid === server.pid ? this.#result.binaries : undefined;
   }
 

@@ -6,6 +6,7 @@
  * tell that default from an explicit `off`. An operator who accepts the risk therefore sets `local`, which is left alone.
  */
 import { escapeIdentifier } from 'pg';
+import { throttled } from '../../base/background.ts';
 import { messageOf } from '../../base/errors.ts';
 import { IMPORT_NAME } from '../../core/slots/consumer-slots.ts';
 import { readCommitSettings } from '../diagnostics/commit-settings.ts';
@@ -27,26 +28,16 @@ const SETTINGS = `-c statement_timeout=${QUERY_MS} -c search_path=pg_catalog -c 
 
 export class Subscriptions {
   readonly #parts: Parts;
-  #busy = false;
-  #lookedAt = Number.NEGATIVE_INFINITY;
+  /** Called with each observation of a primary whose commits wait for standbys. The work runs in the background. */
+  readonly follow: () => void;
   /** The OIDs of the subscriptions that were running when the catalog was last read, and when to read it again. */
   #checked = { running: new Set<unknown>(), until: Number.NEGATIVE_INFINITY };
   #problem: string | null = null;
 
   constructor(parts: Parts) {
     this.#parts = parts;
-  }
-
-  /** Called with each observation of a primary whose commits wait for standbys. The work runs in the background. */
-  follow(): void {
-    const now = this.#parts.clock.now();
-    if (this.#busy || now - this.#lookedAt < WORKERS_MS) return;
-    [this.#busy, this.#lookedAt] = [true, now];
-    const done = (): void => {
-      this.#busy = false;
-    };
     // A server that does not answer is the HA loop's to report.
-    this.#look().then(done, done);
+    this.follow = throttled(parts.clock, WORKERS_MS, () => this.#look());
   }
 
   async #look(): Promise<void> {
