@@ -161,9 +161,9 @@ export function someOf(items: readonly string[], shown = 3): string {
   return items.slice(0, shown).join(', ') + more;
 }
 
-/** pgBackRest lists page errors and tablespaces only for one backup at a time. */
-async function detailsOf(task: Task, tool: PgBackRest, label: string) {
-  const output = await tool.run(task, ['info'], { output: 'json', set: label }, INFO);
+/** All backups, or the one with that label. pgBackRest lists page errors and tablespaces only for one backup at a time. */
+export async function listBackups(task: Task, tool: PgBackRest, set?: string) {
+  const output = await tool.run(task, ['info'], { output: 'json', ...(set && { set }) }, INFO);
   return infoSchema.parse(JSON.parse(output))[0].backup;
 }
 
@@ -173,7 +173,7 @@ export async function readPageErrors(
   tool: PgBackRest,
   label: string,
 ): Promise<string[]> {
-  return (await detailsOf(task, tool, label)).flatMap((backup) => backup['error-list'] ?? []);
+  return (await listBackups(task, tool, label)).flatMap((backup) => backup['error-list'] ?? []);
 }
 
 /** With their locations on the member whose files were copied. */
@@ -182,7 +182,7 @@ export async function readTablespaces(
   tool: PgBackRest,
   label: string,
 ): Promise<{ readonly oid: number; readonly destination: string }[]> {
-  return (await detailsOf(task, tool, label)).flatMap((backup) => backup.tablespace ?? []);
+  return (await listBackups(task, tool, label)).flatMap((backup) => backup.tablespace ?? []);
 }
 
 /** A sentence that names the backup, the member and the files. Null: the backup is clean. */

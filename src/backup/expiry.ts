@@ -2,13 +2,18 @@
  * Applies retention. pgBackRest's own retention is not used, because it would also count backups that are damaged,
  * abandoned or not Tenure's.
  */
-import * as z from 'zod';
 import { shellLine } from '../base/shell.ts';
 import type { Config } from '../config/config.ts';
 import { type BackupSection, KEEP_ALL } from '../config/schema/backup.ts';
 import { parseBoolean } from '../config/schema/values.ts';
 import { listSegments } from './archive-listing.ts';
-import { ANNOTATIONS, type Backup, INFO, readArchivedHistory, requireCatalog } from './catalog.ts';
+import {
+  ANNOTATIONS,
+  type Backup,
+  listBackups,
+  readArchivedHistory,
+  requireCatalog,
+} from './catalog.ts';
 import { otherHistory } from './other-history.ts';
 import { optionOf, type PgBackRest, sectionName, sectionOf } from './pgbackrest.ts';
 import { isInHistory, segmentSizeOf } from './restore-window.ts';
@@ -22,19 +27,6 @@ import {
 import type { StanzaRecord } from './state.ts';
 import type { Task } from './task.ts';
 
-const infoSchema = z.tuple([
-  z.object({
-    backup: z.array(
-      z.object({
-        label: z.string(),
-        timestamp: z.object({ stop: z.number() }),
-        error: z.boolean().nullish(),
-        annotation: z.record(z.string(), z.string()).nullish(),
-      }),
-    ),
-  }),
-]);
-
 /**
  * Lists all backups of the stanza. Unlike the catalog, the list includes offline backups and those from before a
  * stanza-upgrade.
@@ -44,11 +36,9 @@ async function readStored(
   tool: PgBackRest,
   record: StanzaRecord | undefined,
 ): Promise<StoredBackup[]> {
-  const [{ backup }] = infoSchema.parse(
-    JSON.parse(await tool.run(task, ['info'], { output: 'json' }, INFO)),
-  );
+  const backups = await listBackups(task, tool);
   const period = record?.unannotated;
-  return backup.map(({ label, timestamp, error, annotation }) => {
+  return backups.map(({ label, timestamp, error, annotation }) => {
     const at = timestamp.stop * 1000;
     return {
       label,
