@@ -1,12 +1,12 @@
 /** Administers etcd's membership and leadership, on connections that no lease depends on. */
-import { CompareResult, CompareTarget, type Etcd3 } from 'etcd3';
+import { type Etcd3 } from 'etcd3';
 import { type Clock, within } from '../../base/clock.ts';
 import type { KeyValue } from '../keyvalue.ts';
 import { outcomeOfWrite } from '../unconfirmed-write.ts';
 import { readDigests, readLatestDigest } from './contents.ts';
 import { Endpoint } from './endpoint.ts';
 import type { EtcdOptions } from './endpoints.ts';
-import { keyValueOf, rangeEnd } from './etcd.ts';
+import { compareOf, keyValueOf, operationOf, prefixRange } from './etcd.ts';
 import { failureOf } from './failures.ts';
 import { type WatchListener, watchMember } from './member-watch.ts';
 import { trialWrite } from './trial-write.ts';
@@ -88,8 +88,7 @@ export class EtcdAdmin {
     for (const url of this.#urls) {
       try {
         const found = await this.#send(url, async (client, deadline) => {
-          const range = { key: Buffer.from(prefix), range_end: rangeEnd(prefix) };
-          const { kvs, header } = await client.kv.range(range, deadline);
+          const { kvs, header } = await client.kv.range(prefixRange(prefix), deadline);
           const list = withMembers ? await client.cluster.memberList({}, deadline) : null;
           const members = (list?.members ?? []).map(({ ID, name, peerURLs, isLearner }) => ({
             id: ID,
@@ -119,16 +118,11 @@ export class EtcdAdmin {
     values: Readonly<Record<string, string | null>>,
     others: readonly (readonly [key: string, modRevision: number])[] = [],
   ): Promise<boolean> {
-    const compare = [[key, modRevision] as const, ...others].map(([name, revision]) => ({
-      key: Buffer.from(name),
-      result: CompareResult.Equal,
-      target: CompareTarget.Mod,
-      mod_revision: revision,
-    }));
+    const compare = [[key, modRevision] as const, ...others].map(([name, revision]) =>
+      compareOf({ key: name, modRevision: revision }),
+    );
     const success = Object.entries(values).map(([name, value]) =>
-      value === null
-        ? { request_delete_range: { key: Buffer.from(name) } }
-        : { request_put: { key: Buffer.from(name), value: Buffer.from(value) } },
+      operationOf(value === null ? { delete: name } : { put: name, value }),
     );
     let isSent = false;
     try {

@@ -1,7 +1,7 @@
 /** Requests whose answers show whether two etcd members hold the same data. */
 import { createHash } from 'node:crypto';
 import type { Etcd3, ICallable, IHashKVResponse } from 'etcd3';
-import { rangeEnd } from './etcd.ts';
+import { prefixRange } from './etcd.ts';
 
 /** The gRPC status for a revision that is compacted or not reached yet. */
 const OUT_OF_RANGE = 11;
@@ -19,7 +19,7 @@ export async function readDigests(
   wanted: { prefix: string; revisions: readonly number[]; learner: boolean },
 ): Promise<Record<string, string>> {
   const { prefix, revisions, learner } = wanted;
-  const range = { key: Buffer.from(prefix), range_end: rangeEnd(prefix), serializable: true };
+  const range = { ...prefixRange(prefix), serializable: true };
   const digests: Record<string, string> = {};
   for (const revision of revisions) {
     try {

@@ -1,5 +1,6 @@
 import { handleType } from 'cockatiel';
 import type { Etcd3, IResponseHeader } from 'etcd3';
+import { succeeds } from '../../base/attempt.ts';
 import { type Clock, within } from '../../base/clock.ts';
 import {
   type CallKind,
@@ -286,11 +287,7 @@ export class Endpoints {
     const trials = urls.map(async (url) => {
       if (!(await this.#isMember(url, clusterId))) throw new Error(`${url} is no member`);
     });
-    try {
-      await Promise.any(trials);
-    } catch {
-      return false;
-    }
+    if (!(await succeeds(Promise.any(trials)))) return false;
     this.#configure(urls);
     return true;
   }

@@ -39,9 +39,8 @@ export class EtcdKeyValueStore implements KeyValueStore {
   }
 
   async range(prefix: string, options: CallOptions): Promise<Range> {
-    const request = { key: Buffer.from(prefix), range_end: rangeEnd(prefix) };
     const answer = await this.#endpoints.call('read', 'read', options, (client, deadline) =>
-      client.kv.range(request, deadline),
+      client.kv.range(prefixRange(prefix), deadline),
     );
     return { ...this.#endpoints.header(answer.header), kvs: answer.kvs.map(keyValueOf) };
   }
@@ -132,8 +131,7 @@ export class EtcdKeyValueStore implements KeyValueStore {
     onChange: (changes: readonly Change[]) => void,
     onGap: (why: string) => void,
   ): { stop(): void } {
-    const range = { key: Buffer.from(prefix), range_end: rangeEnd(prefix) };
-    return new EtcdWatch(this.#endpoints, this.#clock, range, onChange, onGap);
+    return new EtcdWatch(this.#endpoints, this.#clock, prefixRange(prefix), onChange, onGap);
   }
 
   /** See {@link Endpoints.renew}. @throws StoreRefused */
@@ -169,12 +167,12 @@ async function keepAliveOnce(
   });
 }
 
-/** The first key after all that begin with `prefix`: its last byte + 1. */
-export function rangeEnd(prefix: string): Buffer {
+/** The keys that begin with `prefix`. The range ends at the first key after them: its last byte + 1. */
+export function prefixRange(prefix: string): { key: Buffer; range_end: Buffer } {
   const bytes = Buffer.from(prefix);
   const last = bytes.length - 1;
   bytes[last] = (bytes[last] ?? 0) + 1;
-  return bytes;
+  return { key: Buffer.from(prefix), range_end: bytes };
 }
 
 export function keyValueOf(kv: IKeyValue): KeyValue {
@@ -187,7 +185,7 @@ export function keyValueOf(kv: IKeyValue): KeyValue {
   };
 }
 
-function compareOf(compare: Compare): ICompare {
+export function compareOf(compare: Compare): ICompare {
   const equal = { key: Buffer.from(compare.key), result: CompareResult.Equal };
   if ('createRevision' in compare) {
     return { ...equal, target: CompareTarget.Create, create_revision: compare.createRevision };
@@ -201,7 +199,7 @@ function compareOf(compare: Compare): ICompare {
   return { ...equal, target: CompareTarget.Lease, lease: compare.leaseId };
 }
 
-function operationOf(operation: Operation): IRequestOp {
+export function operationOf(operation: Operation): IRequestOp {
   if ('get' in operation) return { request_range: { key: Buffer.from(operation.get) } };
   if ('delete' in operation) {
     return { request_delete_range: { key: Buffer.from(operation.delete) } };

@@ -3,7 +3,7 @@ import { connectivityState, type Metadata } from '@grpc/grpc-js';
 import type { Etcd3, ICallable } from 'etcd3';
 import type { Change } from '../keyvalue.ts';
 import type { Endpoint } from './endpoint.ts';
-import { rangeEnd } from './etcd.ts';
+import { prefixRange } from './etcd.ts';
 import { changesOf, type Stream } from './watch.ts';
 
 export interface WatchListener {
@@ -42,6 +42,6 @@ export async function watchMember(
       channel.watchConnectivityState(connectivityState.READY, Number.POSITIVE_INFINITY, end);
       listener.onCreated();
     });
-    stream.write({ create_request: { key: Buffer.from(prefix), range_end: rangeEnd(prefix) } });
+    stream.write({ create_request: prefixRange(prefix) });
   });
 }
