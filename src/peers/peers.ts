@@ -14,7 +14,6 @@ import {
   type PeerTls,
   type RequestPayload,
 } from '../base/net/http.ts';
-import { tlsName } from '../base/net/tls.ts';
 import { parseJson } from '../core/model/input-limits.ts';
 import type { PeerFacts } from '../core/model/model.ts';
 import {
@@ -75,22 +74,11 @@ export interface PeerAccess {
   readonly tls: PeerTls;
 }
 
-const DEFAULT_ACCESS: PeerAccess = {
-  credentials: null,
-  tls: {
-    insecure: false,
-    names: {
-      authority: tlsName('ctl.cacert', undefined),
-      own: tlsName('ctl.certfile', undefined),
-    },
-  },
-};
-
 export class HttpPeers implements Peers {
   readonly #access: () => PeerAccess;
 
   /** @param access is called for each request, so that a reload takes effect */
-  constructor(access: () => PeerAccess = () => DEFAULT_ACCESS) {
+  constructor(access: () => PeerAccess) {
     this.#access = access;
   }
 

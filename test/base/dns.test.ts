@@ -3,6 +3,7 @@ import type { AddressInfo } from 'node:net';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { Names } from '../../src/base/net/dns.ts';
 import { HttpPeers } from '../../src/peers/peers.ts';
+import { plainAccess } from '../peers/plain-access.ts';
 
 type Ask = NonNullable<ConstructorParameters<typeof Names>[0]>;
 
@@ -78,7 +79,7 @@ test('peers are found by name', async () => {
   try {
     const { port } = server.address() as AddressInfo;
     const url = `http://localhost:${port}/patroni`;
-    expect(await new HttpPeers().liveness(url, 5000)).toBe(true);
+    expect(await new HttpPeers(plainAccess).liveness(url, 5000)).toBe(true);
   } finally {
     server.close();
   }

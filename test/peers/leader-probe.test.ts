@@ -4,6 +4,7 @@ import { createServer as createTlsServer } from 'node:tls';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { type LeaderProbe, UNUSED_PORT } from '../../src/peers/leader-probe.ts';
 import { HttpPeers } from '../../src/peers/peers.ts';
+import { plainAccess } from './plain-access.ts';
 
 const PATIENT_MS = 20_000;
 
@@ -15,7 +16,7 @@ async function probed(server: Server, scheme = 'http', host = '127.0.0.1') {
   const onClosed = vi.fn();
   const target = { apiUrl: `${scheme}://${host}:${port}/patroni`, host, port };
   const onReport = vi.fn();
-  const probe = new HttpPeers().probe(target, onClosed, onReport);
+  const probe = new HttpPeers(plainAccess).probe(target, onClosed, onReport);
   const kill = (): void => {
     server.close();
     for (const socket of sockets) socket.destroy();
@@ -105,7 +106,7 @@ it('finds a machine by a port that accepts connections, although nothing answers
   const { kill } = await probed(server);
   const { port } = server.address() as AddressInfo;
   const target = { apiUrl: `https://127.0.0.1:${port}/patroni`, host: '127.0.0.1', port };
-  expect(await new HttpPeers().accepts(target, PATIENT_MS)).toBe(true);
+  expect(await new HttpPeers(plainAccess).accepts(target, PATIENT_MS)).toBe(true);
   kill();
-  expect(await new HttpPeers().accepts(target, PATIENT_MS)).toBe(false);
+  expect(await new HttpPeers(plainAccess).accepts(target, PATIENT_MS)).toBe(false);
 });

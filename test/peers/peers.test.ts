@@ -8,9 +8,10 @@ import {
 import { afterEach, describe, expect, test } from 'vitest';
 import { type FailsafeAnswer, HttpPeers } from '../../src/peers/peers.ts';
 import { fixture } from '../api/fixtures.ts';
+import { plainAccess } from './plain-access.ts';
 
 const NAMES = { authority: 'ctl.cacert', own: 'ctl.certfile' };
-const peers = new HttpPeers();
+const peers = new HttpPeers(plainAccess);
 const opened: (() => unknown)[] = [];
 afterEach(() => {
   for (const close of opened.splice(0)) close();

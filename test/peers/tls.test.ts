@@ -8,6 +8,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { HttpPeers, type PeerTls } from '../../src/peers/peers.ts';
 import { fixture } from '../api/fixtures.ts';
 import { Authority, type Certificate } from '../support/lab/certificates.ts';
+import { plainAccess } from './plain-access.ts';
 
 const NAMES = { authority: 'ctl.cacert (/etc/ca.pem)', own: 'ctl.certfile (/etc/own.pem)' };
 let folder: string;
@@ -90,7 +91,7 @@ describe('the certificate of the other side', () => {
       socket.on('error', () => undefined);
       socket.once('data', () => socket.end('HTTP/1.1 400 Bad Request\r\n\r\n'));
     });
-    const peers = new HttpPeers();
+    const peers = new HttpPeers(plainAccess);
     const [facts] = await peers.ask([{ name: 'n2', apiUrl: await listening(plain) }], 2_000);
     expect(facts?.answer).toEqual({ known: false, why: 'it does not speak TLS' });
   });

@@ -10,6 +10,7 @@ import { HttpPeers } from '../../../src/peers/peers.ts';
 import { NodeStateFile } from '../../../src/state/node-state.ts';
 import { Scene } from '../../api/operating.ts';
 import { opened } from '../../api/serving.ts';
+import { plainAccess } from '../../peers/plain-access.ts';
 import { describeClock } from './clock.ts';
 import { describeJournal } from './journal.ts';
 import { type Daemon, describePeers } from './peers.ts';
@@ -50,7 +51,7 @@ describe('the journal on disk', () => {
 });
 
 describe('members that are asked over HTTP', () => {
-  describePeers(() => ({ peers: new HttpPeers(), serve, standing, nobody }));
+  describePeers(() => ({ peers: new HttpPeers(plainAccess), serve, standing, nobody }));
 
   const urlOf = (port: number): string => `http://127.0.0.1:${port}/patroni`;
 
