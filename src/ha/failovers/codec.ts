@@ -15,14 +15,9 @@ export interface LocalCopy {
   readonly timelines: readonly StoredRecord[];
 }
 
-interface Schemas {
-  readonly stored: z.ZodType<StoredFailovers>;
-  readonly copy: z.ZodType<LocalCopy>;
-}
+let schemas: ReturnType<typeof buildSchemas> | undefined;
 
-let schemas: Schemas | undefined;
-
-function buildSchemas(): Schemas {
+function buildSchemas() {
   const count = z.int().nonnegative();
   const text = z.string().max(MAX_CAUSE_LENGTH);
   const record = z.object({
