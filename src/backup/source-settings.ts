@@ -1,6 +1,6 @@
 /** Decides which of the source's settings a restored cluster takes over. Pure. */
 import { isDeepStrictEqual } from 'node:util';
-import { isObject, type Tree, valueAt } from '../base/objects.ts';
+import { isObject, nested, type Tree, valueAt } from '../base/objects.ts';
 import { sharedBackup, withSharedBackup } from '../config/cluster-backup.ts';
 import { overlay } from '../config/merge.ts';
 import { SLOT_KEYS } from '../core/model/settings.ts';
@@ -77,10 +77,6 @@ export function restoredDynamic(
     (path) => String(valueAt(bootstrap, path)) !== String(valueAt(dynamic, path)),
   );
   return { dynamic, leftOut, reasons, overridden };
-}
-
-function nested([key = '', ...rest]: Path, value: unknown): Tree {
-  return { [key]: rest.length === 0 ? value : nested(rest, value) };
 }
 
 function leaves(tree: Tree, at: Path): Path[] {

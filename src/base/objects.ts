@@ -35,3 +35,8 @@ export function valueAt(root: unknown, path: readonly PropertyKey[]): unknown {
   }
   return value;
 }
+
+/** A map that holds only `value`, at that path. */
+export function nested([key = '', ...rest]: readonly string[], value: unknown): Tree {
+  return { [key]: rest.length === 0 ? value : nested(rest, value) };
+}

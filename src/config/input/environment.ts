@@ -1,6 +1,6 @@
 /** `PATRONI_*` and `TENURE_*` variables, which override the file (C-6.1). `TENURE_*` takes precedence. */
 
-import type { Tree } from '../../base/objects.ts';
+import { nested, type Tree } from '../../base/objects.ts';
 import { TOO_DEEP } from '../../core/model/input-limits.ts';
 import { ConfigError } from '../errors.ts';
 import { overlay } from '../merge.ts';
@@ -189,11 +189,6 @@ function otherStore(name: string): Target | undefined {
   return section
     ? [[section.toLowerCase(), name.slice(section.length + 1).toLowerCase()], 'text']
     : undefined;
-}
-
-function nested(path: readonly string[], value: unknown): Tree {
-  const [first = '', ...rest] = path;
-  return { [first]: rest.length === 0 ? value : nested(rest, value) };
 }
 
 /** YAML; a map in one line may go without its braces, as in Patroni (`a: 1, b: 2`). */

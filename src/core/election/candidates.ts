@@ -5,7 +5,7 @@
 
 import { COMING_BACK_MS } from '../memory/former-members.ts';
 import { whyOutOfRace } from '../model/drain.ts';
-import { clusterTimeline, isAhead, type Position } from '../model/history.ts';
+import { clusterTimeline, formatPosition, isAhead, type Position } from '../model/history.ts';
 import { formatLsn } from '../model/lsn.ts';
 import type { ClusterView, Handover, PeerFacts, SyncKey } from '../model/model.ts';
 import { slotName } from '../model/names.ts';
@@ -64,7 +64,7 @@ export function candidacy(given: CandidateSituation): Candidacy {
     behindSilentPeer(situation) ??
     behindAbsentMember(situation) ??
     awaitBetterCandidate(situation) ??
-    yes(`at ${at(situation.position)}, no reachable candidate is ahead`);
+    yes(`at ${formatPosition(situation.position)}, no reachable candidate is ahead`);
   const isChosen = situation.requested === situation.name;
   return verdict.eligible && !isChosen ? afterWalComparison(situation, verdict) : verdict;
 }
@@ -231,7 +231,7 @@ function behindShutdownLsn(situation: CandidateSituation): Candidacy | null {
   });
   if (holder === undefined) return null;
   return wait(
-    `this member is at ${at(position)}, behind the old primary's shutdown LSN ${formatLsn(floor)}, which ${holder.name} has`,
+    `this member is at ${formatPosition(position)}, behind the old primary's shutdown LSN ${formatLsn(floor)}, which ${holder.name} has`,
   );
 }
 
@@ -385,7 +385,7 @@ function behindPeer(situation: CandidateSituation): Candidacy | null {
     const cannotWinTie =
       syncEligibility(peer.name, situation) === 'by votes' && activeSync(situation)?.quorum === 0;
     if (isAhead(theirs, position)) {
-      const why = `${peer.name} is ahead at ${at(theirs)}, this member is at ${at(position)}`;
+      const why = `${peer.name} is ahead at ${formatPosition(theirs)}, this member is at ${formatPosition(position)}`;
       const moving = cannotWinTie || theirs.timeline === position.timeline;
       return { eligible: false, why, waiting: true, ...(moving && { behind: peer.name }) };
     }
@@ -447,14 +447,16 @@ function behindAbsentMember(situation: CandidateSituation): Candidacy | null {
   const patient = leaderlessMs <= awaitOthersMs(settings.ttlMs);
   const promoted = clusterTimeline(cluster.history) ?? 0;
   if (patient && position.timeline < promoted)
-    return wait(`this member is at ${at(position)}, and others may be on timeline ${promoted}`);
+    return wait(
+      `this member is at ${formatPosition(position)}, and others may be on timeline ${promoted}`,
+    );
   const { optime } = cluster.status;
   const left = handover?.leader ?? cluster.timelines?.claims.at(-1)?.[1] ?? '';
   const here = [...cluster.members.map((member) => member.name), name, left];
   const absent = absentSlots(cluster, here);
   if (patient && absent.length > 0 && optime !== null && position.lsn < optime)
     return wait(
-      `this member is at ${at(position)}, behind the leader's last published LSN ${formatLsn(optime)}, and ${absent.join(', ')} may return with the missing WAL`,
+      `this member is at ${formatPosition(position)}, behind the leader's last published LSN ${formatLsn(optime)}, and ${absent.join(', ')} may return with the missing WAL`,
     );
   const coming = memberMs < COMING_BACK_MS ? [...absent, ...unansweringLastLeader(situation)] : [];
   return coming.length > 0
@@ -474,8 +476,4 @@ function unansweringLastLeader({
   const last = cluster.timelines?.claims.at(-1)?.[1] ?? name;
   const heard = peers.some((peer) => peer.name === last && peer.answer.known);
   return last === name || last === handover?.leader || heard ? [] : [last];
-}
-
-function at(position: Position): string {
-  return `${formatLsn(position.lsn)} on timeline ${position.timeline}`;
 }

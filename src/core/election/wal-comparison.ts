@@ -9,7 +9,7 @@
  * The comparison must come before the first write. A primary that has started writes other records at the LSNs that it
  * lost, and soon passes its standbys.
  */
-import { isAhead, type Position } from '../model/history.ts';
+import { formatPosition, isAhead, type Position } from '../model/history.ts';
 import { formatLsn, lacksRecordsUpTo } from '../model/lsn.ts';
 import type { ClusterView } from '../model/model.ts';
 import { slotName } from '../model/names.ts';
@@ -83,7 +83,7 @@ export function compareWal(given: WalComparison): WalVerdict {
     (one) => one.ahead !== null && (patient || (isSynchronous && ofVoters.includes(one))),
   );
   if (further?.ahead) {
-    const why = `${further.name} has WAL up to ${at(further.ahead)}, and the WAL of this member ends at ${at(given.position)}`;
+    const why = `${further.name} has WAL up to ${formatPosition(further.ahead)}, and the WAL of this member ends at ${formatPosition(given.position)}`;
     return { is: 'behind', why, peer: further.name };
   }
   // A member whose data directory is unusable will never answer.
@@ -175,14 +175,10 @@ function behindPublishedLsn(
   if (published === null || published - position.lsn <= settings.maximumLagOnFailover) return null;
   return {
     is: 'behind',
-    why: `the WAL of this member ends at ${at(position)}, although it once reached ${formatLsn(published)}; ${unheard}`,
+    why: `the WAL of this member ends at ${formatPosition(position)}, although it once reached ${formatLsn(published)}; ${unheard}`,
   };
 }
 
 function namesOf(some: readonly { readonly name: string }[]): readonly string[] {
   return some.map(({ name }) => name);
-}
-
-function at({ lsn, timeline }: Position): string {
-  return `${formatLsn(lsn)} on timeline ${timeline}`;
 }

@@ -1,6 +1,7 @@
 /**
  * Timeline histories. Ancestry is decided by switch points, never by timeline numbers (rule S6; field D44, D46).
  */
+import { formatLsn } from './lsn.ts';
 
 /** One ancestor: the timeline, the position where its successor left it (bytes), and why. */
 export interface HistoryEntry {
@@ -70,4 +71,8 @@ export function recordedHistory(
     };
   });
   return maximum > 0 ? rows.slice(-maximum) : rows;
+}
+
+export function formatPosition({ lsn, timeline }: Position): string {
+  return `${formatLsn(lsn)} on timeline ${timeline}`;
 }

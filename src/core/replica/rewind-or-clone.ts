@@ -4,7 +4,7 @@
  */
 
 import type { TimelineDivergence, TimelineOwner } from '../model/dcs-records.ts';
-import { type HistoryEntry, type Position, sharedUntil } from '../model/history.ts';
+import { formatPosition, type HistoryEntry, type Position, sharedUntil } from '../model/history.ts';
 import { formatLsn } from '../model/lsn.ts';
 import type { Memory } from '../model/memory.ts';
 import type {
@@ -87,10 +87,13 @@ export function rejoin(
   if (diverged === null) {
     // The data has not diverged. A clone needs the operator's permission and a promoted leader (S7).
     if (local.walGone && settings.removeDataDirectoryOnDivergedTimelines && !upstream.inRecovery)
-      return { how: 'clone', why: `${leader.name} has removed the WAL after ${at(position)}` };
+      return {
+        how: 'clone',
+        why: `${leader.name} has removed the WAL after ${formatPosition(position)}`,
+      };
     return {
       how: 'follow',
-      why: `the local WAL ends at ${at(position)}, which ${leader.name} also has`,
+      why: `the local WAL ends at ${formatPosition(position)}, which ${leader.name} also has`,
     };
   }
   if (upstream.inRecovery) {
@@ -181,7 +184,7 @@ function otherBeginning(
     const from = history.at(-1);
     return from === undefined
       ? 'the beginning'
-      : at({ timeline: from.timeline, lsn: from.switchLsn });
+      : formatPosition({ timeline: from.timeline, lsn: from.switchLsn });
   });
   if (here === there) return null;
   return {
@@ -200,7 +203,7 @@ function divergence(position: Position, upstream: UpstreamFacts): Divergence | n
   }
   if (position.lsn <= shared) return null;
   return {
-    why: `the local WAL ends at ${at(position)}, ${position.lsn - shared} bytes after ${upstream.name} left timeline ${position.timeline} at ${formatLsn(shared)}`,
+    why: `the local WAL ends at ${formatPosition(position)}, ${position.lsn - shared} bytes after ${upstream.name} left timeline ${position.timeline} at ${formatLsn(shared)}`,
     sameNumber: false,
   };
 }
@@ -280,8 +283,4 @@ function afterInterruption(
     how: 'clone',
     why: `a ${work} was interrupted, so the data directory is incomplete`,
   };
-}
-
-function at(position: Position): string {
-  return `${formatLsn(position.lsn)} on timeline ${position.timeline}`;
 }
