@@ -12,7 +12,7 @@
  */
 
 import type { Clock } from '../base/clock.ts';
-import { messageOf } from '../base/errors.ts';
+import { messageOf, orElse } from '../base/errors.ts';
 import type { Log } from '../base/log/log.ts';
 import type { Measures } from '../base/measures.ts';
 import { decide } from '../core/decide.ts';
@@ -188,12 +188,8 @@ export class Loop {
 
   /** A bug in the loop may affect every member, so it must not cost a working primary its lease. */
   #primaryIsServing(): boolean {
-    try {
-      const sql = this.#options.status.snapshot().postgres?.sql;
-      return sql?.known === true && !sql.value.inRecovery;
-    } catch {
-      return false;
-    }
+    const sql = orElse(() => this.#options.status.snapshot().postgres?.sql, undefined);
+    return sql?.known === true && !sql.value.inRecovery;
   }
 
   /** Runs cycles until a decision says to exit. Never rejects. */

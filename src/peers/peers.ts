@@ -32,7 +32,7 @@ import {
   SocketProbe,
 } from './leader-probe.ts';
 import { tryLink } from './link-trial.ts';
-import { type MemberAddress } from './member-status.ts';
+import type { MemberAddress } from './member-status.ts';
 
 export type { PeerTls } from '../base/net/http.ts';
 

@@ -13,6 +13,7 @@ import {
   confirmSizes,
   faultOfSize,
   type Inquiry,
+  isBlank,
   readDifferences,
 } from './confirm.ts';
 import { Findings } from './findings.ts';
@@ -118,9 +119,7 @@ async function presumedFile(inquiry: Inquiry, file: string, use: Use): Promise<U
 async function comparePages(inquiry: Inquiry, pages: readonly Page[]): Promise<Page[]> {
   const { group } = inquiry;
   const views = await group.own.views(pages);
-  const blank = pages.filter(
-    (_, at) => views[at]?.state === 'new' || views[at]?.state === 'absent',
-  );
+  const blank = pages.filter((_, at) => isBlank(views[at]));
   const differing = await readDifferences(
     group,
     pages.filter(({ format }) => isCompared(format)),

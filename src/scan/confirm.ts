@@ -29,7 +29,8 @@ const REREAD_MS = 500;
 const isSame = (one?: PageView, other?: PageView): boolean =>
   one?.state === other?.state && one?.lsn === other?.lsn && one?.digest === other?.digest;
 
-const isBlank = (view?: PageView): boolean => view?.state === 'new' || view?.state === 'absent';
+export const isBlank = (view?: PageView): boolean =>
+  view?.state === 'new' || view?.state === 'absent';
 
 type Suspect = Place & { readonly kind: DamageKind };
 

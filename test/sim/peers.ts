@@ -11,7 +11,7 @@ import { TRIAL_BYTES, TRIAL_HANDSHAKES } from '../../src/core/takeover/links.ts'
 import type { Runtime } from '../../src/ha/runtime.ts';
 import type { LeaderProbe, OnReport, ProbeTarget, Reach } from '../../src/peers/leader-probe.ts';
 import { HANDSHAKE_MS, TRANSFER_MS } from '../../src/peers/link-trial.ts';
-import { type MemberAddress } from '../../src/peers/member-status.ts';
+import type { MemberAddress } from '../../src/peers/member-status.ts';
 import { type FailsafeAnswer, type Peers, peerFacts } from '../../src/peers/peers.ts';
 import type { StatusSource } from '../../src/status/status.ts';
 import type { DaemonProcess } from './process.ts';

@@ -12,7 +12,7 @@
 import { formatPosition, isAhead, type Position } from '../model/history.ts';
 import { formatLsn, lacksRecordsUpTo } from '../model/lsn.ts';
 import type { ClusterView } from '../model/model.ts';
-import { slotName } from '../model/names.ts';
+import { namesOf, slotName } from '../model/names.ts';
 import type { Settings } from '../model/settings.ts';
 import { awaitOthersMs } from '../model/timing.ts';
 import { activeSync, electors } from '../sync/eligibility.ts';
@@ -177,8 +177,4 @@ function behindPublishedLsn(
     is: 'behind',
     why: `the WAL of this member ends at ${formatPosition(position)}, although it once reached ${formatLsn(published)}; ${unheard}`,
   };
-}
-
-function namesOf(some: readonly { readonly name: string }[]): readonly string[] {
-  return some.map(({ name }) => name);
 }

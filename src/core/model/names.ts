@@ -48,3 +48,7 @@ function checksum(text: string): string {
     hash = Math.imul(hash ^ (character.codePointAt(0) ?? 0), 0x01000193);
   return (hash >>> 0).toString(16).padStart(8, '0');
 }
+
+export function namesOf(some: readonly { readonly name: string }[]): readonly string[] {
+  return some.map(({ name }) => name);
+}

@@ -15,7 +15,7 @@ import { mayLead } from '../election/candidacy.ts';
 import { sortsDifferently } from '../model/collations.ts';
 import { isDamaged } from '../model/damage.ts';
 import type { Member, SqlFacts } from '../model/model.ts';
-import { nameKey } from '../model/names.ts';
+import { nameKey, namesOf } from '../model/names.ts';
 import { isHeldBack } from '../model/replay-obstacle.ts';
 import type { Situation } from '../situation.ts';
 import {
@@ -60,9 +60,6 @@ export interface WantedGuarantee {
   /** Commits wait until one of these members streams. Absent: they wait for no missing standby. */
   readonly awaited?: readonly string[];
 }
-
-const namesOf = (members: readonly Pick<Member, 'name'>[]): readonly string[] =>
-  members.map(({ name }) => name);
 
 export function wantedGuarantee(situation: Situation, sql: SqlFacts): WantedGuarantee {
   const { settings } = situation.observation;

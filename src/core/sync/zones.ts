@@ -4,11 +4,10 @@
  * voters outside that zone, which is what an election needs after its loss.
  */
 import type { Member } from '../model/model.ts';
+import { namesOf } from '../model/names.ts';
 import type { Settings } from '../model/settings.ts';
 import { staysOutOfRace, zoneOf } from '../model/tags.ts';
 import { includesName, type Requirement, type SyncGuarantee, union, without } from './quorum.ts';
-
-const namesOf = (members: readonly Member[]): readonly string[] => members.map(({ name }) => name);
 
 /** Whether this member, as the leader, has to select standbys by zone. */
 export function selectsByZone({ synchronousCrossZone, tags }: Settings): boolean {

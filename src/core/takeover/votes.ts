@@ -12,6 +12,7 @@ import {
 } from '../election/ranking.ts';
 import { slotCopiesOf } from '../election/slot-copies.ts';
 import type { ClusterView, SyncKey } from '../model/cluster.ts';
+import { namesOf } from '../model/names.ts';
 import { isPeer } from '../model/release.ts';
 import type { Vote } from '../model/takeover.ts';
 import { memberNamed, upstreamOf } from '../situation.ts';
@@ -134,8 +135,4 @@ function contender({ name, lsn, replay, priority }: CastVote, cluster: ClusterVi
     suspect: isSuspect(name, cluster),
     deposed: wasRecentlyDeposed(name, cluster),
   };
-}
-
-function namesOf(some: readonly { readonly name: string }[]): readonly string[] {
-  return some.map(({ name }) => name);
 }

@@ -1,8 +1,7 @@
 /** Decides the next step of a site switchover from the state of both clusters alone. Pure. */
 
 import { isPaused } from '../../core/model/cluster.ts';
-import { clusterTimeline, type Position } from '../../core/model/history.ts';
-import { formatLsn } from '../../core/model/lsn.ts';
+import { clusterTimeline, formatPosition, type Position } from '../../core/model/history.ts';
 import { releaseRefusals } from '../../core/model/release.ts';
 import type { LiveMember } from '../../procedures/members.ts';
 import {
@@ -22,7 +21,6 @@ export interface SiteStep {
 
 const wait = (why: string): SiteStep => ({ kind: 'wait', why });
 const stop = (why: string): SiteStep => ({ kind: 'stop', why });
-const text = ({ lsn, timeline }: Position): string => `${formatLsn(lsn)} on timeline ${timeline}`;
 
 export function nextStep(sites: Sites, maxLagBytes: number): SiteStep {
   const { source, target } = sites;
@@ -117,7 +115,7 @@ function beforePromotion(sites: Sites): SiteStep {
   const behind = possibleLeaders(sites.target).find(
     ({ live }) => live.timeline !== end.timeline || (live.xlog?.replayed_location ?? 0) < end.lsn,
   );
-  const checkpoint = `the shutdown checkpoint (${text(end)})`;
+  const checkpoint = `the shutdown checkpoint (${formatPosition(end)})`;
   if (behind === undefined) return { kind: 'promote', why: `it has replayed ${checkpoint}` };
   return wait(`${behind.name} of the target has not confirmed the replay of ${checkpoint}`);
 }
@@ -175,7 +173,7 @@ function checkSwitchPoint({ view }: Site, end: Position): SiteStep | null {
   if (fork === undefined || (fork.timeline === end.timeline && fork.switchLsn >= end.lsn))
     return null;
   return stop(
-    `commits may be lost: the target was promoted at ${text({ ...fork, lsn: fork.switchLsn })}, ` +
-      `but the source wrote up to ${text(end)}; pause the source and copy its data before it is rewound`,
+    `commits may be lost: the target was promoted at ${formatPosition({ ...fork, lsn: fork.switchLsn })}, ` +
+      `but the source wrote up to ${formatPosition(end)}; pause the source and copy its data before it is rewound`,
   );
 }

@@ -2,6 +2,7 @@
 import { chmod, stat } from 'node:fs/promises';
 import { relative } from 'node:path';
 import { escapeLiteral } from 'pg';
+import { succeeds } from '../../base/attempt.ts';
 import { messageOf } from '../../base/errors.ts';
 import { chownAdvice } from '../../base/system-commands.ts';
 import { currentUserName } from '../../base/users/account.ts';
@@ -58,12 +59,7 @@ async function inTarget(request: RewindRequest): Promise<string | null> {
 }
 
 function makeWritable(path: string): Promise<boolean> {
-  return stat(path)
-    .then(({ mode }) => chmod(path, mode | 0o200))
-    .then(
-      () => true,
-      () => false,
-    );
+  return succeeds(stat(path).then(({ mode }) => chmod(path, mode | 0o200)));
 }
 
 /** pg_rewind deletes a file that the source lacks, which needs no permission on the file. */

@@ -1,5 +1,5 @@
 /** Administers etcd's membership and leadership, on connections that no lease depends on. */
-import { type Etcd3 } from 'etcd3';
+import type { Etcd3 } from 'etcd3';
 import { type Clock, within } from '../../base/clock.ts';
 import type { KeyValue } from '../keyvalue.ts';
 import { outcomeOfWrite } from '../unconfirmed-write.ts';

@@ -1,7 +1,7 @@
 /** What {@link Peers} promise the agent; run against real APIs and against the simulator's. */
 import { expect, test } from 'vitest';
 import type { FailsafeRequest } from '../../../src/ha/failsafe/promises.ts';
-import { type MemberAddress } from '../../../src/peers/member-status.ts';
+import type { MemberAddress } from '../../../src/peers/member-status.ts';
 import type { Peers } from '../../../src/peers/peers.ts';
 import type { Snapshot } from '../../../src/status/status.ts';
 import { primary, replica } from '../../api/snapshots.ts';

@@ -4,7 +4,7 @@
  */
 import type { Clock } from '../../../src/base/clock.ts';
 import { slotName } from '../../../src/core/model/names.ts';
-import { type MemberAddress } from '../../../src/peers/member-status.ts';
+import type { MemberAddress } from '../../../src/peers/member-status.ts';
 import type { Peers } from '../../../src/peers/peers.ts';
 import { keysOf } from '../../../src/store/codec/keys.ts';
 import { StoreUnavailable } from '../../../src/store/keyvalue.ts';

@@ -1,4 +1,6 @@
 /** What the operator reads before confirming a recovery. Pure. */
+
+import { formatPosition } from '../../../core/model/history.ts';
 import { formatLsn } from '../../../core/model/lsn.ts';
 import { pendingRequest } from '../../../core/model/restore.ts';
 import type { Settings } from '../../../core/model/settings.ts';
@@ -9,7 +11,7 @@ import type { RecoverOptions } from '../arguments.ts';
 import { type ArchiveFacts, PROBED_SEGMENTS } from './archive.ts';
 import { endsProcedure, endsRestore, endsUpgrade, newUpgrade } from './open-changes.ts';
 import type { SiteVerdict } from './other-site.ts';
-import { hasAbandonedData, namesOf, positionText, type Situation, type Verdict } from './plan.ts';
+import { hasAbandonedData, namesOf, type Situation, type Verdict } from './plan.ts';
 
 export interface Plan extends Situation {
   readonly data: Data;
@@ -40,7 +42,7 @@ export function planText(plan: Plan): string {
       const where = address === former ? address : `${former}, now ${address}`;
       if (witness) return `${name} (${where}): stays a witness`;
       const has =
-        typeof data === 'string' ? `no usable data (${data})` : `WAL to ${positionText(data)}`;
+        typeof data === 'string' ? `no usable data (${data})` : `WAL to ${formatPosition(data)}`;
       return `${name} (${where}): ${has}; becomes ${name === own.name ? leader : 'a standby'}`;
     }),
     ...lost.map(

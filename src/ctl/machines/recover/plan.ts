@@ -1,8 +1,7 @@
 /** Decides whether this machine may recover the cluster, and whether it holds every acknowledged commit. Pure. */
 import { isIP } from 'node:net';
 import { serviceCommand } from '../../../base/system-commands.ts';
-import { isAhead } from '../../../core/model/history.ts';
-import { formatLsn } from '../../../core/model/lsn.ts';
+import { formatPosition, isAhead } from '../../../core/model/history.ts';
 import type { ClusterView } from '../../../core/model/model.ts';
 import { systemOf } from '../../../core/situation.ts';
 import { holdText } from '../../../machines/recovery/hold.ts';
@@ -37,9 +36,6 @@ export interface Situation {
 
 export const namesOf = (machines: readonly { readonly name: string }[]): string =>
   new Intl.ListFormat('en-GB').format(machines.map(({ name }) => name).sort());
-
-export const positionText = ({ lsn, timeline }: Data): string =>
-  `${formatLsn(lsn)} on timeline ${timeline}`;
 
 /** @param answers this machine's comes first */
 export function situationOf(scope: string, answers: readonly Answer[]): Situation {
@@ -150,7 +146,7 @@ function dataProblems(situation: Situation): string[] {
       `no machine that answers has usable data (${own.name}: ${own.data}). Bring a database machine back, or restore a backup with tenurectl init --restore-from`,
     ];
   if (!leading.some(({ name }) => name === own.name))
-    return [`${best.name} has the most WAL (${positionText(best.data)}); run this command there`];
+    return [`${best.name} has the most WAL (${formatPosition(best.data)}); run this command there`];
   return keys
     ? []
     : [
