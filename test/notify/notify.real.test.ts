@@ -22,6 +22,10 @@ const arrival = (matches: (message: Receiver['messages'][number]) => boolean) =>
     return receiver.messages.find(matches);
   });
 
+/** Findings that begin together share a message, and another may give it its title. */
+const lacksBackups = ({ findings = [] }: Receiver['messages'][number]) =>
+  findings.some(({ id }) => id === 'backup.not-configured');
+
 const journalOf = ({ layout }: TestMachine) =>
   readFileSync(join(layout.databases, 'shop.tenure/notifications.json'), 'utf8');
 
@@ -51,7 +55,7 @@ it('is set with one command, and tested through every daemon', async () => {
   expect(
     succeeded(await db2.run('secret', 'set', '--secrets-file', join(lab.folder, 'secrets'))),
   ).toContain('Up to date: db1, db2, db3.');
-  await arrival(({ finding }) => finding?.id === 'backup.not-configured');
+  await arrival(lacksBackups);
   expect(receiver.requests.map(({ line }) => line)).toContain(`GET /beat-${TOKEN}`);
   expect(succeeded(await db3.ctl('notify', 'test')).match(/status 200|code 0/g)).toHaveLength(9);
   expect(readFileSync(join(lab.folder, 'mail'), 'utf8')).toContain(
@@ -87,9 +91,7 @@ it('reports a failover, also when its sender and etcd die, and then the survivor
 }, 400_000);
 
 it('has repeated no open finding, and logged no URL', () => {
-  expect(
-    receiver.messages.filter(({ finding }) => finding?.id === 'backup.not-configured'),
-  ).toHaveLength(1);
+  expect(receiver.messages.filter(lacksBackups)).toHaveLength(1);
   const logs = lab.logs.map((file) => readFileSync(file, 'utf8')).join('');
   expect(logs).toContain('notify-webhook: delivered');
   expect(logs).not.toContain(TOKEN);
