@@ -84,10 +84,20 @@ export class NextStart {
     return failures.slice(0, 1).map((why) => ({
       kind: 'trial',
       subject: 'PostgreSQL',
-      problem: `a trial start fails: ${why.replace(TRIAL_FOLDER, () => places.dataDir)}`,
+      problem: `a trial start fails: ${withoutLineText(why).replace(TRIAL_FOLDER, () => places.dataDir)}`,
       advice: 'correct the file or setting that this names',
     }));
   }
+}
+
+/** PostgreSQL quotes words of an invalid line. They may be a password, and the finding is stored and sent on. */
+export function withoutLineText(why: string): string {
+  const [, line, file] =
+    /line (\d+) of configuration file "([^"]+)"/.exec(why) ??
+    /^line (\d+) of (pg_hba|pg_ident) is invalid/.exec(why) ??
+    [];
+  if (file !== undefined) return `line ${line} of ${file} is invalid`;
+  return why.replace(/, near token ".*?"(?=;|$)/g, '');
 }
 
 async function directoryObstacles({ dataDir }: Places): Promise<StartObstacle[]> {
