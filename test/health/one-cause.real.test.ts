@@ -2,6 +2,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { beganTogether } from '../../src/notify/incidents.ts';
 import type { ClusterStatus } from '../../src/protocol/cluster-status.ts';
 import { Cluster, Lab, type Node } from '../support/lab/index.ts';
 import { type Receiver, startReceiver } from '../support/lab/receiver.ts';
@@ -135,6 +136,9 @@ describe('one cause, one true finding', { timeout: 400_000 }, () => {
 
   it('sends one message about a slow cluster, and one when it has recovered', async () => {
     await expect.poll(() => open(primary), LATER).toEqual([]);
+    // A finding that begins soon after the standing ones would share their messages.
+    const since = String(receiver.messages[0]?.finding?.since);
+    await expect.poll(() => beganTogether(since, new Date().toISOString()), LATER).toBe(false);
     const from = receiver.messages.length;
     const throttled = [primary, standby];
     let tick = 0;
