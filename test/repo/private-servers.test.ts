@@ -23,7 +23,6 @@ const WITHOUT_LIST = {
     'ctl/machines/setup/container/inspect-volume.ts',
     'ctl/machines/setup/postgres-version.ts',
     'ctl/report/local-part.ts',
-    'postgres/archive/commands.ts',
     'postgres/conf/validate.ts',
     'postgres/parts.ts',
     'postgres/rewind/archive.ts',
