@@ -6,8 +6,9 @@ import type { Fork } from '../../src/core/model/restore.ts';
 import type { Work } from '../../src/restore/record.ts';
 import { whyNotRewound } from '../../src/restore/rewind-plan.ts';
 
-vi.mock('../../src/restore/copy-server.ts', () => ({
-  controlOf: async () => ({ dataChecksums: true, walLogHints: false }),
+vi.mock('../../src/postgres/parts.ts', async (original) => ({
+  ...(await original<object>()),
+  readControl: async () => ({ dataChecksums: true, walLogHints: false }),
 }));
 
 const FORK: Fork = {
