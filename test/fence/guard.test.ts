@@ -1,11 +1,12 @@
 /** At the deadline the guard kills all processes of the data directory, and no others (rule S1). */
-import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
+import { mkdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { isAlive, readProcess, signalProcess } from '../../src/base/proc.ts';
 import { GuardError } from '../../src/fence/guard.ts';
 import { GuardLink } from '../../src/fence/guard-link.ts';
 import { findGuards, startGuard } from '../../src/fence/guard-start.ts';
+import { descriptorInfos } from '../support/descriptors.ts';
 import { waitFor } from '../support/lab/wait.ts';
 import { DEADLINE_MS, GuardScene } from './guard-scene.ts';
 
@@ -34,16 +35,15 @@ describe('the guard process', { timeout: 60_000 }, () => {
 
   it('sleeps far from its deadline, on a timer that counts a suspend', async () => {
     const guard = await scene.guard();
-    const folder = `/proc/${guard.identity.pid}`;
-    const read = (file: string) => readFileSync(join(folder, file), 'utf8');
-    const descriptors = readdirSync(join(folder, 'fdinfo')).map((one) => read(`fdinfo/${one}`));
-    expect
-      .soft(descriptors.join(), 'CLOCK_BOOTTIME')
-      .toMatch(/clockid: 7\n.*it_interval: \(1, 0\)/s);
+    const { pid } = guard.identity;
     await scene.told(guard, scene.arming(LATER_MS));
     // The guard answers this after its scan of the processes.
     await scene.told(guard, 'ask');
-    const sleeps = () => Number(/^voluntary_ctxt_switches:\s*(\d+)/m.exec(read('status'))?.[1]);
+    expect
+      .soft(descriptorInfos(pid).join(), 'CLOCK_BOOTTIME')
+      .toMatch(/clockid: 7\n.*it_interval: \(1, 0\)/s);
+    const status = () => readFileSync(`/proc/${pid}/status`, 'utf8');
+    const sleeps = () => Number(/^voluntary_ctxt_switches:\s*(\d+)/m.exec(status())?.[1]);
     const [since, before] = [scene.clock.now(), sleeps()];
     await waitFor('four more sleeps', DEADLINE_MS, () => sleeps() >= before + 4);
     expect(scene.clock.now() - since).toBeGreaterThan(900);

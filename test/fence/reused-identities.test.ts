@@ -5,9 +5,7 @@ import { once } from 'node:events';
 import {
   copyFileSync,
   mkdirSync,
-  readdirSync,
   readFileSync,
-  readlinkSync,
   renameSync,
   rmSync,
   utimesSync,
@@ -33,6 +31,7 @@ import type { Parts } from '../../src/postgres/parts.ts';
 import { Instance } from '../../src/postgres/process/instance.ts';
 import { killLeftoverTools } from '../../src/postgres/process/wait-for-exit.ts';
 import { NodeStateFile } from '../../src/state/node-state.ts';
+import { openFiles } from '../support/descriptors.ts';
 import { waitFor } from '../support/lab/wait.ts';
 import { DEADLINE_MS, GuardScene } from './guard-scene.ts';
 
@@ -48,17 +47,13 @@ beforeEach(() => {
 });
 afterEach(() => scene.close());
 
-function openFiles({ pid }: ProcessIdentity): string[] {
-  return readdirSync(`/proc/${pid}/fd`).map((name) => readlinkSync(`/proc/${pid}/fd/${name}`));
-}
-
 it('a guard holds the data directory open until it is disarmed', async () => {
   const guard = await scene.guard();
   await scene.told(guard, scene.arming(LATER_MS));
   await scene.told(guard, 'ask');
-  expect(openFiles(guard.identity)).toContain(scene.ward.dataDir);
+  expect(openFiles(guard.identity.pid)).toContain(scene.ward.dataDir);
   await scene.told(guard, 'disarm');
-  expect(openFiles(guard.identity)).not.toContain(scene.ward.dataDir);
+  expect(openFiles(guard.identity.pid)).not.toContain(scene.ward.dataDir);
 });
 
 it('a guard spares a server whose directory has the inode that the daemon remembers', async () => {

@@ -1,11 +1,13 @@
 /** The daemon as a service: what systemd hears, what PostgreSQL inherits, and what a killed daemon leaves behind. */
+
 import { spawn } from 'node:child_process';
-import { readdirSync, readFileSync, readlinkSync, rmSync } from 'node:fs';
+import { readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { isAlive } from '../../../src/base/proc.ts';
 import { findGuards } from '../../../src/fence/guard-start.ts';
+import { openFiles } from '../../support/descriptors.ts';
 import { Cluster, guarantee, Lab, type Node, waitFor } from '../../support/lab/index.ts';
 
 vi.setConfig({ testTimeout: 120_000 });
@@ -37,13 +39,7 @@ async function inherited(node: Node): Promise<string[]> {
 }
 
 function datagramSockets(pid: number | undefined): string[] {
-  const links = readdirSync(`/proc/${pid}/fd`).flatMap((name) => {
-    try {
-      return [readlinkSync(`/proc/${pid}/fd/${name}`)];
-    } catch {
-      return [];
-    }
-  });
+  const links = openFiles(pid);
   return readFileSync('/proc/net/unix', 'utf8')
     .split('\n')
     .map((line) => line.split(/ +/))
