@@ -62,6 +62,6 @@ COPY node /usr/local/bin/node
 COPY npm/node_modules/npm /usr/local/lib/node_modules/npm
 RUN ln -s ../lib/node_modules/npm/bin/npm-cli.js /usr/local/bin/npm
 DOCKERFILE
-  docker build -q --build-arg BASE="$2" -t "$1" "$context" > /dev/null
+  docker build -q --network=host --build-arg BASE="$2" -t "$1" "$context" > /dev/null
   rm -rf "$context"
 }

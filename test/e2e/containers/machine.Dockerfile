@@ -1,5 +1,5 @@
 # A Debian server with the tutorial's packages as apt leaves them: the services are enabled, and PostgreSQL has its
-# cluster "main". The test installs Tenure itself.
+# cluster "main". The test installs Tenure itself, without a network, so the image has the library that apt would fetch for it.
 ARG BASE
 FROM ${BASE}
 ENV LANG=C.UTF-8
@@ -11,7 +11,7 @@ RUN if [ -n "$POSTGRES" ]; then \
     fi \
  && apt-get update \
  && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends \
-      systemd dbus sudo curl iproute2 procps "postgresql${POSTGRES:+-$POSTGRES}" etcd-server etcd-client haproxy \
+      systemd dbus sudo curl iproute2 procps libatomic1 "postgresql${POSTGRES:+-$POSTGRES}" etcd-server etcd-client haproxy \
  && apt-get clean \
  && apt-get install -y --no-install-recommends --download-only pgbouncer pgbackrest needrestart \
       $(apt-cache pkgnames "postgresql-$(ls /usr/lib/postgresql)-cron") \
