@@ -17,6 +17,7 @@ if [ -n "$images" ]; then
   sh scripts/env/setup.sh
   node_modules/.bin/node $main "$@" --check
   case " $* " in *' --help '*) exit 0 ;; esac
+  [ "$1" != tutorial ] || sh scripts/env/system-packages.sh iproute2 vde-switch vde-wirefilter >&2
   exec sh scripts/env/containers.sh run "$images" $main "$@"
 fi
 

@@ -10,7 +10,7 @@ const LOOP_WAIT_MS = 10_000;
 const REGAIN_LIMIT_MS = 30_000;
 const ROWS = 100;
 
-function switchOver({ primary, candidate, entry }: Settled): Promise<unknown> {
+export function switchOver({ primary, candidate, entry }: Settled): Promise<unknown> {
   const body = { leader: primary.name, candidate: candidate.name };
   return request(primary, 'POST', '/switchover', body, entry);
 }
@@ -44,7 +44,7 @@ function underPgbench(
 
 export const switchover: Row<Settled> = {
   figures: {
-    switchover: figure('switchover: write outage', 's', 1),
+    switchover: figure('switchover: write outage', 's', { timesPatroni: 0.1 }),
     'switchover-regained': figure('… until the throughput is back at 80%'),
     'switchover-rejoined': figure('… until the former primary streams'),
     'switchover-rate': figure("… pgbench's transactions before it", '1/s'),
@@ -66,7 +66,9 @@ export const powerLoss: Row<Settled> = {
   figures: {
     'power-loss': figure('power loss: write outage', 's', 1.7),
     'power-loss-regained': figure('… until the throughput is back at 80%'),
-    'power-loss-rejoined': figure('… from power on until the former primary streams', 's', 8),
+    'power-loss-rejoined': figure('… from power on until the former primary streams', 's', {
+      timesPatroni: 0.5,
+    }),
     'power-loss-rate': figure("… pgbench's transactions before it", '1/s'),
   },
   measure: (cluster) => {

@@ -7,6 +7,7 @@ import type { Run } from '../rounds.ts';
 import { isPatroni, type Row, type Subject, TENURE, type Turn } from '../rows.ts';
 import type { Target } from '../target.ts';
 import { createCluster, request, type Settled, settle } from './cluster.ts';
+import { DISTANT, distantLinks } from './distant.ts';
 import { powerLoss, powerLossLogins, switchover, switchoverLogins } from './faults.ts';
 import { presentRules, type Rules, rulesOf, useRules } from './haproxy-rules.ts';
 import { fill, OPERATIONS } from './operations.ts';
@@ -29,8 +30,10 @@ async function measure(
     // A spread checkpoint or an autovacuum would otherwise last into the next row.
     await psql((await settle(machines)).primary, 'VACUUM; CHECKPOINT');
     if (row === idle) await pause(Math.max(CALM_MS, run.options.idle * 1000));
+    await using links = DISTANT.includes(row) ? await distantLinks(machines) : undefined;
     await run.repeat(row, subjects, async (turn) => {
       if ('script' in turn.subject) await useRules(machines, turn.subject);
+      await links?.attach();
       return settled(machines, turn);
     });
   }
@@ -61,7 +64,7 @@ async function compareWithPatroni(run: Run, machines: Machines, rows: Rows): Pro
 }
 
 export const target: Target<Settled> = {
-  rows: [idle, switchover, powerLoss, switchoverLogins, powerLossLogins, throughput],
+  rows: [idle, switchover, powerLoss, switchoverLogins, powerLossLogins, ...DISTANT, throughput],
   async play(run, rows) {
     const { options } = run;
     const { baseline, operations } = options;

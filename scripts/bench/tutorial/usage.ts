@@ -19,13 +19,13 @@ const mainProcess = (unit: string): string => `/proc/$(sudo systemctl show -P Ma
 
 export const idle: Row<Settled> = {
   figures: {
-    idle: figure("idle: CPU on the primary's machine", '%', { timesPatroni: 1.4 }),
+    idle: figure("idle: CPU on the primary's machine", '%', { timesPatroni: 1 }),
     'idle-daemon': figure('… the daemon', '%'),
     'idle-postgres': figure('… PostgreSQL and the guard', '%'),
     'idle-haproxy': figure('… HAProxy', '%'),
     'idle-etcd': figure('… etcd', '%'),
     'idle-service': figure('… `tenure-machine`', '%'),
-    rss: figure('RSS of the daemon and `tenure-machine`', 'MB', 130),
+    rss: figure('RSS of the daemon and `tenure-machine`', 'MB'),
     'rss-service': figure('… `tenure-machine`', 'MB'),
     pss: figure('… both, with shared pages counted once (PSS)', 'MB'),
     requests: figure('etcd requests per machine', '1/min', 25),
@@ -58,7 +58,7 @@ export const idle: Row<Settled> = {
 
 export const throughput: Row<Settled> = {
   figures: {
-    throughput: figure("pgbench's transactions", '1/s', { timesPatroni: 0.95 }),
+    throughput: figure("pgbench's transactions", '1/s', { timesPatroni: 0.97 }),
     overhead: figure('… CPU of all daemons and etcd members meanwhile', '%'),
   },
   // The daemons differ by less than two turns of one do.

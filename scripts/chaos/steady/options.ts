@@ -1,5 +1,5 @@
 /** The command line of `npm run real-network` and `npm run bulk-load`. */
-import type { Delay } from '../../../test/support/lab/delay.ts';
+import { type Delay, delayOf } from '../../../test/support/lab/delay.ts';
 import { flag, number, parseOptions, wholeNumber } from '../../lib/options.ts';
 import { DRIVER_OPTIONS } from '../preset.ts';
 
@@ -29,11 +29,7 @@ function realNetwork(args: readonly string[]): SteadyRun {
     ...COMMON,
   });
   const { 'round-trip': roundTrips = [20], loss = 1, minutes = 5, logs } = options;
-  const delays = roundTrips.map((ms) => ({
-    ms: ms / 2,
-    jitterMs: Math.max(1, ms / 8),
-    lossPercent: loss,
-  }));
+  const delays = roundTrips.map((ms) => delayOf(ms, loss));
   const title = `round trips of ${roundTrips.join(' and ')} ms and ${loss} % loss`;
   return { title, minutes, logs, delays, restarts: options['rolling-restart'] === true };
 }

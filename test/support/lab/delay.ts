@@ -3,9 +3,9 @@ import { accessSync, constants, existsSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
+import { execa } from 'execa';
 import { findProgram } from '../../../src/machines/system/programs.ts';
-import type { Lab } from './lab.ts';
-import { run } from './run.ts';
+import { ip, run } from './run.ts';
 import { waitFor } from './wait.ts';
 
 /** Completes the sentence "It needs …". */
@@ -29,40 +29,68 @@ export interface Delay {
   readonly lossPercent: number;
 }
 
+/** Links with this mean round trip between two machines. */
+export const delayOf = (roundTripMs: number, lossPercent: number): Delay => ({
+  ms: roundTripMs / 2,
+  jitterMs: Math.max(1, roundTripMs / 8),
+  lossPercent,
+});
+
+export interface Wire {
+  /** A machine whose port is on this bridge reaches the network through the wire. */
+  readonly bridge: string;
+  /** Sets the delay of the packets to the machine. */
+  setDelay(delay: Delay): Promise<void>;
+  remove(): Promise<void>;
+}
+
 /**
- * Creates two tap devices, and passes their packets to each other.
- * @returns a function that sets the delay of the packets from `network` to `machine`
+ * Joins a new bridge to the bridge `network`, by two tap devices that pass their packets to each other.
+ * @param cwd an empty folder for the programs
+ * @param name the start of the devices' names
  */
-export async function startWire(
-  lab: Lab,
-  { machine, network }: { readonly machine: string; readonly network: string },
-): Promise<(delay: Delay) => Promise<void>> {
+export async function startWire(cwd: string, name: string, network: string): Promise<Wire> {
   if (!canDelay()) throw new Error(`a link with a delay needs ${DELAYS_NEED}`);
-  for (const tap of [machine, network]) await run(['ip', 'tuntap', 'add', tap, 'mode', 'tap']);
-  const cwd = lab.path('wires', machine);
+  const [near, far, bridge] = [`${name}a`, `${name}b`, `${name}c`];
+  await ip([
+    `link add ${bridge} up type bridge`,
+    ...[near, far].map((tap) => `tuntap add ${tap} mode tap`),
+    `link set ${near} up master ${bridge}`,
+    `link set ${far} up master ${network}`,
+  ]);
   const socket = join(cwd, 'hub');
-  /** Both programs end when their input does. */
-  const start = async (command: readonly string[], tap: string): Promise<void> => {
-    const withInput = ['sh', '-c', 'sleep infinity | "$@"', 'sh', ...command];
-    const running = await lab.spawn(withInput, { name: `${command[0]}-${machine}`, cwd });
-    await run(['ip', 'link', 'set', tap, 'up']);
-    await waitFor(`${command[0]} to open ${tap}`, START_MS, async (seen) => {
-      seen(running.tail());
+  const removed = new AbortController();
+  /** Both programs end when their input does, and so with this process. */
+  const start = async (program: string, args: readonly string[], tap: string): Promise<void> => {
+    let output = '';
+    const options = { cwd, detached: true, reject: false, cancelSignal: removed.signal } as const;
+    void execa(program, args, options).then(({ stderr }) => {
+      output = stderr;
+    });
+    await waitFor(`${program} to open ${tap}`, START_MS, async (seen) => {
+      seen(output);
       const link = await run(['ip', 'link', 'show', tap]);
       return link.includes('LOWER_UP') && existsSync(join(socket, 'ctl'));
     });
   };
-  await start(['vde_switch', '--hub', '--tap', machine, '--sock', socket], machine);
+  await start('vde_switch', ['--hub', '--tap', near, '--sock', socket], near);
   const control = join(cwd, 'control');
-  await start(['wirefilter', '-v', `${socket}:tap://${network}`, '-M', control], network);
+  await start('wirefilter', ['-v', `${socket}:tap://${far}`, '-M', control], far);
   const send = async (command: string): Promise<void> => {
     await waitFor(`wirefilter to accept ${command}`, START_MS, async () =>
       (await text(connect(control).end(`${command}\n`))).includes('Success'),
     );
   };
-  return async ({ ms, jitterMs, lossPercent }) => {
-    // wirefilter rounds each delay down to whole milliseconds. RL is the direction from its second plug to its first.
-    await send(`delay RL${ms + 0.5}+${jitterMs}`);
-    await send(`loss RL${lossPercent}`);
+  return {
+    bridge,
+    async setDelay({ ms, jitterMs, lossPercent }) {
+      // wirefilter rounds each delay down to whole milliseconds. RL is the direction from its second plug to its first.
+      await send(`delay RL${ms + 0.5}+${jitterMs}`);
+      await send(`loss RL${lossPercent}`);
+    },
+    async remove() {
+      removed.abort();
+      await ip([near, far, bridge].map((device) => `link del ${device}`));
+    },
   };
 }

@@ -2,7 +2,7 @@
  * Network namespaces joined by a bridge, with no route to anything else. The process must run under
  * scripts/chaos/enter.sh, which gives it a namespace of its own for the bridge.
  */
-import { type Delay, startWire } from './delay.ts';
+import { type Delay, startWire, type Wire } from './delay.ts';
 import type { Lab } from './lab.ts';
 import {
   drop,
@@ -14,7 +14,7 @@ import {
   type Packets,
 } from './packet-filter.ts';
 import type { Place } from './place.ts';
-import { run } from './run.ts';
+import { ip, run } from './run.ts';
 
 /** Names the writers and HAProxy among the peers of a member. */
 export const CLIENTS = 'clients';
@@ -45,7 +45,7 @@ interface Host extends Filtered {
 let networksCreated = 0;
 
 export class Network {
-  readonly #wires: ((delay: Delay) => Promise<void>)[] = [];
+  readonly #wires: Wire[] = [];
   readonly #bridge: string;
   /** The script's own address: its writers and HAProxy are here. */
   readonly #clients: Filtered;
@@ -104,7 +104,7 @@ export class Network {
     for (const host of this.#hosts) {
       await ip(
         ['link set lo up', `addr add ${onLink(host.address, 'eth0')}`, 'link set eth0 up'],
-        host,
+        entering(host),
       );
     }
   }
@@ -191,16 +191,11 @@ export class Network {
   /** From now on, every packet to a machine has this delay. A round trip between two machines has it twice. */
   async delay(lab: Lab, delay: Delay): Promise<void> {
     for (const { namespace: port } of this.#hosts.slice(this.#wires.length)) {
-      const [machine, network, ownBridge] = [`${port}a`, `${port}b`, `${port}c`];
-      this.#wires.push(await startWire(lab, { machine, network }));
-      await ip([
-        `link add ${ownBridge} up type bridge`,
-        `link set ${machine} master ${ownBridge}`,
-        `link set ${network} master ${this.#bridge}`,
-        `link set ${port} master ${ownBridge}`,
-      ]);
+      const wire = await startWire(lab.path('wires', port), port, this.#bridge);
+      this.#wires.push(wire);
+      await ip([`link set ${port} master ${wire.bridge}`]);
     }
-    for (const setDelay of this.#wires) await setDelay(delay);
+    for (const wire of this.#wires) await wire.setDelay(delay);
   }
 
   /** Ends every cut, loss, flapping and rate limit. An unplugged member stays unplugged. */
@@ -242,12 +237,6 @@ const onLink = (address: string, device: string): string =>
 
 function entering({ namespace }: Pick<Host, 'namespace'>): readonly string[] {
   return ['nsenter', `--net=/run/netns/${namespace}`, '--'];
-}
-
-/** Runs the commands of `ip` in this host's namespace, or else in the script's. */
-async function ip(commands: readonly string[], host?: Host): Promise<void> {
-  const enter = host === undefined ? [] : entering(host);
-  await run([...enter, 'ip', '-batch', '-'], { input: `${commands.join('\n')}\n` });
 }
 
 function filtered(address: string, enter: readonly string[]): Filtered {

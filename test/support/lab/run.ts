@@ -38,3 +38,11 @@ export function run(command: readonly string[], options: RunOptions = {}): Promi
     child.stdin?.end(options.input ?? '');
   });
 }
+
+/** Runs commands of `ip`, in the namespace that `enter` leads to. */
+export async function ip(
+  commands: readonly string[],
+  enter: readonly string[] = [],
+): Promise<void> {
+  await run([...enter, 'ip', '-batch', '-'], { input: `${commands.join('\n')}\n` });
+}
