@@ -101,18 +101,20 @@ const RELEASE =
   "git diff --exit-code --stat HEAD ':!.ci' && sh scripts/env/system-packages.sh rpm && npm run release";
 
 const ROOT_ONLY = 'test/config/command-line.test.ts';
+const SIMULATOR_MUTANTS = 'test/sim/tests/mutants.sim.test.ts';
 const moved = Object.values(MOVED).flatMap(real);
 
 export const JOBS: readonly Job[] = [
   job('unit', `${FILES} --project 'unit*'`, { files: UNIT_FILES, inputs: [...PAGES, '.ci/run'] }),
   fileJob(ROOT_ONLY, 'unit-as-root', 'npm run test:unit --'),
-  ...find('test/**/*.sim.test.ts').map((file) => fileJob(file)),
+  ...find('test/**/*.sim.test.ts').map((file) =>
+    fileJob(file, file, file === SIMULATOR_MUTANTS ? `TENURE_SIM_VARIANTS=all ${FILES}` : FILES),
+  ),
   ...REAL_FILES.filter((file) => !moved.includes(file)).map((file) => fileJob(file)),
   ...[...Object.entries(MOVED), ...Object.entries(REPEATED)].flatMap(onVersions),
   job('mutants', 'npm run guards', {
     inputs: ['scripts/mutants/*', ...mutants.map(({ test }) => test)],
   }),
-  simulator('mutants', '--variants'),
   ...Object.entries(SIMULATIONS).map(([name, options]) =>
     simulator(name, `--schedules 2000 --seed 60 --out .ci/logs/simulator-${name} ${options}`),
   ),
@@ -121,11 +123,6 @@ export const JOBS: readonly Job[] = [
   job('incidents', 'npm run incidents', { inputs: ['scripts/incidents/*'] }),
   ...['asynchronous', 'quorum', 'synchronous', 'failsafe'].map((mode) =>
     chaos(`chaos-${mode}`, `chaos -- --mode ${mode} --seed 20 --minutes 0.5`),
-  ),
-  chaos(
-    'chaos-machines',
-    'chaos -- --machines --seed 1 --minutes 3 --logs .ci/logs/chaos-machines',
-    true,
   ),
   chaos('one-hour', 'chaos -- --machines --seed 2 --minutes 60 --logs .ci/logs/one-hour', true),
   job('site', 'npm run docs:site', { inputs: PAGES, atOnce: 3 }),

@@ -26,12 +26,8 @@ function optionsOrExit(): Options {
 }
 
 async function main(): Promise<number> {
-  const { help, variants, variant, replay, summary, seedOf, coverage, seed } = options;
+  const { help, variant, replay, seedOf, coverage } = options;
   if (help) return say(USAGE);
-  if (summary || options.ledger !== undefined)
-    console.error('--ledger and --summary have no effect: each run reports its own totals');
-  if (summary) return 0;
-  if (variants) return (await import('./variants.ts')).everyVariant(seed);
   if (variant !== undefined) return notice(variant);
   if (replay !== undefined) return story(replay);
   if (seedOf !== undefined) {

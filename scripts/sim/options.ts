@@ -24,7 +24,6 @@ export const USAGE = `usage: npm run sim -- [options]
   --replay FILE     run a saved schedule and print its trace
   --seed-of SEED    run the schedule with exactly this seed and print its trace
   --variant NAME    inject a known bug into the daemon; exit with 0 if a check detects it
-  --variants        do the same for every known bug
   --help            show this help`;
 
 /** A command line that cannot be carried out: one line that says what is wrong, what was found and what is allowed. */
@@ -50,14 +49,10 @@ export interface Options {
   readonly survivors: boolean;
   readonly workers: number;
   readonly out: string;
-  /** Obsolete, like `summary`: accepted so that existing command lines still run. */
-  readonly ledger: string | undefined;
-  readonly summary: boolean;
   readonly coverage: boolean;
   readonly replay: Schedule | undefined;
   readonly seedOf: string | undefined;
   readonly variant: Variant | undefined;
-  readonly variants: boolean;
   readonly help: boolean;
 }
 
@@ -76,9 +71,6 @@ const KINDS = {
   replay: { type: 'string' },
   'seed-of': { type: 'string' },
   variant: { type: 'string' },
-  variants: { type: 'boolean', default: false },
-  ledger: { type: 'string' },
-  summary: { type: 'boolean', default: false },
   coverage: { type: 'boolean', default: false },
   help: { type: 'boolean', default: false },
 } as const;
@@ -99,10 +91,10 @@ function given(args: readonly string[]): Given {
 export function parseOptions(args: readonly string[]): Options {
   const values = given(args);
   refuseMixture(values);
-  const { seed, nodes, out, ledger, summary, coverage, variants, help } = values;
+  const { seed, nodes, out, coverage, help } = values;
   const { swarm, takeovers, survivors } = values;
   return {
-    ...{ seed, out, ledger, summary, coverage, variants, swarm, takeovers, survivors, help },
+    ...{ seed, out, coverage, swarm, takeovers, survivors, help },
     schedules: whole('schedules', values.schedules, 1),
     first: whole('first', values.first, 0),
     nodes: sizes(nodes),

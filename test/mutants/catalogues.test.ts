@@ -1,4 +1,4 @@
-/** Every mutant still applies. `npm run guards` and `npm run sim -- --variants` show that each is detected. */
+/** Every mutant still applies. `npm run guards` and test/sim/tests/mutants.sim.test.ts show that each is detected. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';

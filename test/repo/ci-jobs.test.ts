@@ -68,7 +68,7 @@ describe('a changed line', () => {
     ['docs/guide/second-site.md', 'test/machines/sites/sites.real.test.ts'],
     ['docs/guide/docker-hosts.md', 'hosts'],
     ['docs/guide/getting-started.md', 'tutorial-start'],
-    ['test/e2e/containers/machine.Dockerfile', 'chaos-machines'],
+    ['test/e2e/containers/machine.Dockerfile', 'one-hour'],
     ['test/model/takeover.pml', 'test/model/takeover.sim.test.ts'],
     ['test/sim/timeline.ts', 'test/sim/tests/mutants.sim.test.ts'],
     ['test/support/lab/writer.ts', 'takeovers'],

@@ -10,10 +10,6 @@ import { isSick, kindsFor, plan } from '../schedule.ts';
 import { OF_SICK_MACHINE } from '../verdict.ts';
 
 export function chaos(args: readonly string[]): Preset {
-  if (args.includes('--summary')) {
-    console.error('--summary has no effect: each run reports its own totals');
-    process.exit(0);
-  }
   const options = parseOptions('npm run chaos --', args, {
     minutes: number('stop injecting faults after this time (default 5)'),
     seed: wholeNumber('seed of the fault schedule (default 1)'),

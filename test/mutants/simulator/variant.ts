@@ -13,7 +13,7 @@ export interface Variant {
   readonly edits: readonly Edit[];
   /** Caught within this many schedules. */
   readonly within: number;
-  /** Takes a minute beside other tests: left out of CI; `npm run sim -- --variants` has all. */
+  /** It takes a minute beside other tests, so it runs only if TENURE_SIM_VARIANTS lists it. */
   readonly slow?: true;
   /** Weather in which it shows; every kind when it is left out. */
   readonly kinds?: readonly FaultKind[];

@@ -1,6 +1,6 @@
 /**
  * The simulator must notice each deliberate bug. This runs those that are caught soon, or the share of them in
- * TENURE_MUTANT_SHARE, and the ones that TENURE_SIM_VARIANTS lists with commas.
+ * TENURE_MUTANT_SHARE, and the ones that TENURE_SIM_VARIANTS lists with commas. `all` lists every one.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -16,13 +16,14 @@ const compiled = mkdtempSync(join(tmpdir(), 'tenure-compiled-'));
 afterAll(() => rmSync(compiled, { recursive: true, force: true }));
 
 const named = (process.env.TENURE_SIM_VARIANTS ?? '').split(',');
+const isNamed = (name: string) => named.includes(name) || named.includes('all');
 const quick = shareOf(
   catalogue.filter(({ slow }) => !slow),
   process.env.TENURE_MUTANT_SHARE,
 );
 
 describe.concurrent('broken agents', { timeout: 600_000 }, () => {
-  it.each(catalogue.filter((one) => quick.includes(one) || named.includes(one.name)))(
+  it.each(catalogue.filter((one) => quick.includes(one) || isNamed(one.name)))(
     '$name is noticed within $within schedules: $what',
     async ({ name }) => {
       const { exitCode, stdout, stderr } = await execa(

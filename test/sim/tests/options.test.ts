@@ -1,5 +1,5 @@
 /** What is wrong with the command line of `npm run sim` is said in one line, before anything is begun. */
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { execa } from 'execa';
@@ -99,19 +99,3 @@ test('the program says only that, and ends with 2', async () => {
   expect([exitCode, stdout]).toEqual([2, '']);
   expect(stderr).toBe(complaint(['--schedules', 'abc']));
 });
-
-test.each([
-  ['--summary', /^$/],
-  ['--schedules 1 --workers 1 --seed test', /^1 schedules in /],
-])(
-  'the obsolete --ledger is accepted with a notice: %s',
-  { timeout: 120_000 },
-  async (args, output) => {
-    const path = join(folder, 'runs.jsonl');
-    const command = ['scripts/sim/main.ts', '--ledger', path, ...args.split(' ')];
-    const { stdout, stderr } = await execa(process.execPath, command, { cwd: ROOT });
-    expect(stderr).toMatch(/^--ledger and --summary have no effect.*$/);
-    expect(stdout).toMatch(output);
-    expect(existsSync(path)).toBe(false);
-  },
-);
