@@ -1,7 +1,7 @@
 /** The life of two servers: bootstrap, clone, stream, promote, rewind, follow. */
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, expect, test } from 'vitest';
+import { afterAll, expect, test, vi } from 'vitest';
 import { NotBegun } from '../../src/postgres/postgres.ts';
 import {
   caughtUp,
@@ -100,6 +100,19 @@ test('bootstrap, clone, stream, promote, rewind, follow', async () => {
   });
   await streaming(b);
   expect(await b.postgres.follow(upstream)).toBe(false);
+});
+
+test('a standby streams from its new upstream while the check of its slot is still under way', async () => {
+  const a = await primary(lab, 'first');
+  const [b, c] = [await standby(lab, 'next', a), await standby(lab, 'other', a)];
+  await lab.ask(b, "SELECT pg_create_physical_replication_slot('other', true)");
+  const streamsFromB = async () =>
+    (await lab.ask(b, "SELECT FROM pg_stat_replication WHERE state = 'streaming'")).length === 1;
+  vi.spyOn(c.postgres.parts.upstreams, 'createSlot').mockImplementation(() =>
+    until('c streams from b', streamsFromB),
+  );
+  expect(await c.postgres.follow(b.upstream)).toBe(true);
+  expect(await streamsFromB()).toBe(true);
 });
 
 test('D49: a rewind fetches missing WAL from the archive', async () => {

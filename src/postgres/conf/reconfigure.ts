@@ -86,7 +86,8 @@ async function pointAt(parts: Parts, upstream: Upstream | null): Promise<boolean
   const before = await configuration.current();
   const old = before.role === 'standby' ? before.upstream : null;
   const moved = upstream?.host !== old?.host || upstream?.port !== old?.port;
-  if (upstream !== null && moved) await ensureOwnSlot(parts, upstream);
+  // Every member keeps slots for the others, so the walreceiver does not wait for this login, which takes ten round trips.
+  const slot = upstream !== null && moved ? ensureOwnSlot(parts, upstream) : null;
   // This is called repeatedly while a standby does not stream, so read pg_control only for a new upstream.
   const timeline = moved ? await loadRequiredSettings(parts) : null;
   // A local stub would prevent fetching the real history of a timeline that the upstream has used.
@@ -96,6 +97,7 @@ async function pointAt(parts: Parts, upstream: Upstream | null): Promise<boolean
     { validateNow: false },
   );
   if (changed) signalProcess(running, 'SIGHUP');
+  await slot;
   return changed;
 }
 

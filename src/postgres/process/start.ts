@@ -328,7 +328,7 @@ async function writeForStart(
   await write({ ...as, gateFile }, { validateNow: false });
 }
 
-/** Best effort: the upstream may not be up, or not allow it. */
+/** Best effort: the upstream may not be up, or not allow it. Never rejects. */
 export async function ensureOwnSlot(parts: Parts, upstream: Upstream): Promise<void> {
   const slot = parts.configuration.ownSlot;
   // Nothing would ever drop a member's slot in a remote cluster.
