@@ -28,6 +28,12 @@ it('keeps the last 20 decisions, newest first and masked', () => {
   expect([reasons.length, reasons[0], reasons.at(-1)]).toEqual([20, '*** 25', '*** 6']);
 });
 
+it('reads how much pg_rewind copies', () => {
+  const output = new RewindOutput();
+  output.read('pg_rewind: need to copy 51 MB (total source directory size is 73 MB)');
+  expect(output.copied).toBe('copied 51 of 73 MB');
+});
+
 it("shows pg_rewind's percentage only while the tool reports one", async () => {
   const shown: unknown[] = [];
   jobs.begin(

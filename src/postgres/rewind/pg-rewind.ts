@@ -16,6 +16,7 @@ import { toolLogin } from '../sql/conninfo.ts';
 const SESSION_SETTINGS = '-c statement_timeout=0 -c default_transaction_read_only=off';
 const COMMON_CHECKPOINT =
   /rewinding from last common checkpoint at ([0-9A-F]+\/[0-9A-F]+)(?: on timeline (\d+))?/;
+const NEEDED = /need to copy (\d+) MB \(total source directory size is (\d+) MB\)/;
 const COPIED = /^\s*\d+\/\d+ kB \((\d+)%\) copied/;
 
 /** In order, each with the `--progress` message that starts it. */
@@ -32,10 +33,14 @@ export class RewindOutput {
   commonCheckpointLsn: number | null = null;
   commonCheckpointTimeline: number | null = null;
   percent: number | undefined;
+  /** For the log, once pg_rewind has chosen what to copy. */
+  copied: string | null = null;
 
   read(line: string): void {
     const percent = COPIED.exec(line)?.[1];
     if (percent !== undefined) this.percent = Number(percent);
+    const [, needed, total] = NEEDED.exec(line) ?? [];
+    if (needed !== undefined) this.copied = `copied ${needed} of ${total} MB`;
     const [, lsn, timeline] = COMMON_CHECKPOINT.exec(line) ?? [];
     if (lsn !== undefined) this.commonCheckpointLsn = parseLsn(lsn);
     if (timeline !== undefined) this.commonCheckpointTimeline = Number(timeline);

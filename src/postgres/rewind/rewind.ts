@@ -166,7 +166,7 @@ export async function rewindDurably(
     if (ended.exitCode !== 0) throw errorOf(parts, ended);
     return ended;
   });
-  parts.log('info', `pg_rewind: ${(stderr || stdout).trim().split('\n').at(-1) ?? 'done'}`);
+  parts.log('info', `pg_rewind: ${output.copied ?? (stderr || stdout).trim().split('\n').at(-1)}`);
 }
 
 /**
