@@ -59,6 +59,7 @@ import { FlushWatch } from './replication/flush-watch.ts';
 import { LogicalSlotsWorker } from './replication/logical-worker.ts';
 import { restartpointOn } from './replication/restartpoint.ts';
 import { resumeReplay } from './replication/resume-replay.ts';
+import { SegmentSwitches } from './replication/segment-switches.ts';
 import {
   awaitDroppedCopies,
   awaitSlotCopies,
@@ -111,6 +112,7 @@ export class LocalPostgres implements Postgres {
   readonly #logical: LogicalSlotsWorker;
   readonly #commits: WaitingCommits;
   readonly #subscriptions: Subscriptions;
+  readonly #switches: SegmentSwitches;
   readonly #bypass: RestoreBypass;
   readonly #restoreProbe: RestoreProbe;
   readonly #listeners: HintListener[] = [];
@@ -192,6 +194,7 @@ export class LocalPostgres implements Postgres {
     this.#probe = new ServerProbe(this.#parts, hint);
     this.#logical = new LogicalSlotsWorker(this.#parts, hint);
     this.#subscriptions = new Subscriptions(this.#parts);
+    this.#switches = new SegmentSwitches(this.#parts);
     this.#bypass = new RestoreBypass(this.#parts);
     this.#restoreProbe = new RestoreProbe(this.#parts);
     this.archive = new ArchiveKeeper(this.#parts);
@@ -358,6 +361,10 @@ export class LocalPostgres implements Postgres {
     await prepareStop(this.#parts, how);
   }
 
+  async fillSegment(candidates: readonly string[], goesOn: () => boolean): Promise<void> {
+    await this.#switches.beforeShutdown(candidates, goesOn);
+  }
+
   async protectedSlots(): Promise<Readonly<Record<string, string>>> {
     return await protectedSlots(this.#parts);
   }
@@ -520,6 +527,7 @@ export class LocalPostgres implements Postgres {
 
   async close(): Promise<void> {
     this.#commits.close();
+    this.#switches.follow(null);
     void this.#bypass.end();
     this.statistics.close();
     this.#logical.close();
@@ -531,10 +539,11 @@ export class LocalPostgres implements Postgres {
   }
 
   /** @param primary null: the server is a standby, or has not answered */
-  #protectCommits(primary: Pick<Activity, 'synchronousStandbyNames'> | null): void {
+  #protectCommits(primary: Pick<Activity, 'synchronousStandbyNames' | 'currentLsn'> | null): void {
     const waitsForStandbys = Boolean(primary?.synchronousStandbyNames);
     this.#commits.follow(waitsForStandbys);
     if (waitsForStandbys) this.#subscriptions.follow();
+    this.#switches.follow(primary);
   }
 
   /** Prepares for a promotion ahead of time, while no client is waiting. */

@@ -285,6 +285,12 @@ export interface Postgres {
   /** Before a fast stop, while serving: disconnects stalled WAL readers. Never rejects. Absent: nothing to do. */
   prepareStop?(how: StopPreparation): Promise<void>;
 
+  /**
+   * Fills the current WAL segment while clients are served, if the shutdown would pad it for the archive. Never rejects.
+   * @param goesOn false ends the work
+   */
+  fillSegment?(candidates: readonly string[], goesOn: () => boolean): Promise<void>;
+
   /** The logical slots that the standbys are to copy at this moment, each with its `SlotFacts.definition`. Never rejects. */
   protectedSlots?(): Promise<Readonly<Record<string, string>>>;
 

@@ -121,6 +121,7 @@ async function prepare(
   refuseIfCancelled(options);
   const stopArchiver = (await options.keepsArchiver?.()) === false;
   await postgres.prepareStop?.({ candidates, catchUpMs: canWait ? stallMs : 0, stopArchiver });
+  if (canWait) await postgres.fillSegment?.(candidates, () => !options.whyCancelled?.());
   if (canWait) await requireCaughtUpCandidate(options);
   refuseIfCancelled(options);
   if (canWait) await options.beforeStop();
