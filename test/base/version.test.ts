@@ -9,9 +9,8 @@ import { isSuperseded } from '../../src/machines/sites/roles.ts';
 import { decodeMember, encodeMember } from '../../src/store/codec/members.ts';
 import { cluster, member } from '../core/observations.ts';
 
-// This code calls itself 0.6.0 until it is released.
-describe.each(['0.6.0', '0.7.0'])('as version %s', (version) => {
-  const own = { version, oldestPeer: '0.6.0' };
+describe('this release', () => {
+  const { version } = THIS_RELEASE;
 
   it.each([
     [{ version: '0.6.0' }, null],
@@ -21,7 +20,7 @@ describe.each(['0.6.0', '0.7.0'])('as version %s', (version) => {
     [{ version: '0.5.12' }, expect.stringContaining('only with 0.6.0')],
     [{ version: 'garbage' }, expect.stringContaining('only with 0.6.0')],
     [{ version: '0.9.0', oldestPeer: '0.8.0' }, expect.stringContaining(`but this is ${version}`)],
-  ])('judges %o', (peer, refusal) => expect(releaseRefusal(peer, own)).toEqual(refusal));
+  ])('judges %o', (peer, refusal) => expect(releaseRefusal(peer)).toEqual(refusal));
 });
 
 it('works with the next release, whatever that is called', () => {
