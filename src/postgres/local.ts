@@ -234,6 +234,7 @@ export class LocalPostgres implements Postgres {
     await this.#cleanUpOnce();
     const facts = await this.#probe.observe(ask.searchWalEnd);
     this.#protectCommits(facts.sql.known && !facts.sql.value.inRecovery ? facts.sql.value : null);
+    this.#recycleAfterFirstCheckpoint(facts);
     const archive = this.archive.observe(facts, this.#working);
     const receiver = facts.sql.known ? facts.sql.value.walReceiver : null;
     const streams = receiver?.status === 'streaming';
@@ -403,7 +404,8 @@ export class LocalPostgres implements Postgres {
   }
 
   async promote(...how: Parameters<Postgres['promote']>): Promise<number> {
-    const [claim, stallMs, , , { archiveWaitMs } = {}] = how;
+    const [claim, stallMs, , , { archiveWaitMs, expectsRewind = false } = {}] = how;
+    this.#parts.configuration.temporary.expectsRewind = expectsRewind;
     const histories = this.#restoreProbe.historiesFrom(claim ?? 0);
     const timeline = await this.admission.promoting(() =>
       this.#bypass.promoting({ archiveWaitMs, stallMs, histories }, () =>
@@ -544,6 +546,14 @@ export class LocalPostgres implements Postgres {
     this.#commits.follow(waitsForStandbys);
     if (waitsForStandbys) this.#subscriptions.follow();
     this.#switches.follow(primary);
+  }
+
+  #recycleAfterFirstCheckpoint({ sql, control }: PostgresFacts): void {
+    const { configuration } = this.#parts;
+    if (!configuration.temporary.expectsRewind || !sql.known || !control.known) return;
+    if (sql.value.inRecovery || control.value.timeline !== sql.value.timeline) return;
+    configuration.temporary.expectsRewind = false;
+    configuration.reloadRequested = true;
   }
 
   /** Prepares for a promotion ahead of time, while no client is waiting. */

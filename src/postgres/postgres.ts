@@ -77,6 +77,8 @@ export interface PromotionOptions {
   readonly onProgress?: () => void;
   /** How long the WAL archive may deliver nothing, ms. 0: it is not needed. Absent: it is never bypassed. */
   readonly archiveWaitMs?: number;
+  /** The former primary did not shut down cleanly, so it is likely to need pg_rewind. */
+  readonly expectsRewind?: boolean;
 }
 
 /** The operator's `tenure.*_timeout` settings for long operations (rule S11), ms. */

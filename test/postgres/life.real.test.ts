@@ -115,6 +115,28 @@ test('a standby streams from its new upstream while the check of its slot is sti
   expect(await streamsFromB()).toBe(true);
 });
 
+test('after a failover, the first checkpoint leaves pg_rewind no recycled segments to copy', async () => {
+  const old = await primary(lab, 'busy');
+  const heir = await standby(lab, 'heir', old);
+  for (let round = 0; round < 16; round += 1) {
+    await lab.ask(old, `CREATE TABLE load_${round} ()`);
+    await lab.ask(old, 'SELECT pg_switch_wal()');
+  }
+  await lab.ask(old, 'CREATE TABLE last ()');
+  await caughtUp(heir, old);
+  const ask = async (sql: string) => Object.values((await lab.ask(heir, sql))[0] ?? {})[0];
+  await heir.postgres.promote(2, 10_000, granted, undefined, { expectsRewind: true });
+  await heir.postgres.checkpoint(5000);
+  const later = `SELECT count(*)::int FROM pg_ls_waldir()
+    WHERE length(name) = 24 AND name > pg_walfile_name(pg_current_wal_lsn())`;
+  expect(await ask(later)).toBeLessThan(3);
+
+  await heir.postgres.observe({ searchWalEnd: false });
+  expect(heir.postgres.needsReload).toBe(true);
+  await heir.postgres.configure(settings());
+  await until('recycling', async () => (await ask('SHOW wal_recycle')) === 'on');
+});
+
 test('D49: a rewind fetches missing WAL from the archive', async () => {
   const archive = join(lab.folder, 'archive');
   mkdirSync(archive);

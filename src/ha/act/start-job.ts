@@ -10,6 +10,7 @@ import { successors, switchoverPreference } from '../../core/election/successors
 import { archiveWaitMs } from '../../core/leader/archive-wait.ts';
 import { mayStillPromote } from '../../core/leader/pending-promotion.ts';
 import { PROMOTION_TRIES } from '../../core/memory/job-results.ts';
+import { validHandover } from '../../core/memory/last-leader.ts';
 import { stepTimeoutMs } from '../../core/memory/slow-cluster.ts';
 import { NOT_RESTARTED } from '../../core/model/job-texts.ts';
 import type { Memory } from '../../core/model/memory.ts';
@@ -270,10 +271,12 @@ export class JobStarter {
         this.#mustHoldLease(observation.settings.ttlMs);
         asked = true;
       };
+      const cluster = clusterOf(observation);
       return postgres.promote(claim, this.#stallMs, permission, this.#options.onWritable, {
         onProgress: () => progress('promoting'),
         queryMs: stepTimeoutMs(observation),
-        archiveWaitMs: archiveWaitMs(observation, clusterOf(observation)),
+        archiveWaitMs: archiveWaitMs(observation, cluster),
+        expectsRewind: (validHandover({ observation, cluster })?.floorLsn ?? null) === null,
       });
     };
     jobs.begin(job, async (progress, signal) => {

@@ -1,4 +1,4 @@
-/** Settings that follow the member's state: a disk lacks room, the data are damaged, indexes are outdated, or it takes no reads. */
+/** Settings that follow the member's state: a disk lacks room, the data are damaged, indexes are outdated, it takes no reads, or it was just promoted. */
 import type { Refusal } from '../../protocol/disk-reserve.ts';
 import type { LocalPostgresOptions } from '../options.ts';
 import type { ServerSettings } from '../postgres.ts';
@@ -31,6 +31,11 @@ export class TemporarySettings {
   sortsDifferently = false;
   /** The member refuses clients until it knows that no outdated index is in use. */
   checksIndexes = false;
+  /**
+   * The first checkpoint after a failover is still to come. It would recycle the segments that the standby has collected, up to
+   * `max_wal_size`, and pg_rewind would then copy all those unused files to the former primary.
+   */
+  expectsRewind = false;
   version = 0;
   /** The version that a running server is known to have. */
   applied = 0;
@@ -58,6 +63,7 @@ export class TemporarySettings {
       ...(this.refuses !== null && FULL_DISK),
       ...((this.checksIndexes || (this.sortsDifferently && role === 'standby')) &&
         WITHOUT_SORT_ORDER),
+      ...(this.expectsRewind && role === 'primary' && { wal_recycle: 'off' }),
       ...(this.keepsWal && role === 'standby' && { wal_keep_size: '2097151MB' }),
     };
   }
