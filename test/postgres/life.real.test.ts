@@ -1,8 +1,16 @@
 /** The life of two servers: bootstrap, clone, stream, promote, rewind, follow. */
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test, vi } from 'vitest';
 import { NotBegun } from '../../src/postgres/postgres.ts';
+import { openFiles } from '../support/descriptors.ts';
 import {
   caughtUp,
   granted,
@@ -135,6 +143,18 @@ test('after a failover, the first checkpoint leaves pg_rewind no recycled segmen
   expect(heir.postgres.needsReload).toBe(true);
   await heir.postgres.configure(settings());
   await until('recycling', async () => (await ask('SHOW wal_recycle')) === 'on');
+});
+
+test('a promotion does not wait until the kernel has freed the recycled segments', async () => {
+  const old = await primary(lab, 'ahead');
+  const heir = await standby(lab, 'recycler', old);
+  await caughtUp(heir, old);
+  const recycled = join(heir.dataDir, 'pg_wal', '0000000100000000000000F0');
+  writeFileSync(recycled, '');
+  const isOpen = () => openFiles(process.pid).some((path) => path.startsWith(recycled));
+  await heir.postgres.promote(2, 10_000, () => until('the open segment', isOpen, 5000));
+  expect(existsSync(recycled)).toBe(false);
+  await until('the closed segment', () => !isOpen());
 });
 
 test('D49: a rewind fetches missing WAL from the archive', async () => {

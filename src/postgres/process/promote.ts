@@ -17,6 +17,7 @@ import { skipLostWal } from '../replication/logical-promotion.ts';
 import { stopBlockedSync } from '../replication/slot-sync.ts';
 import { sqlState } from '../sql/session.ts';
 import { historyName, writeStubs } from '../wal/history.ts';
+import { keepSegmentsOpen } from '../wal/open-segments.ts';
 import { recoveryProgress } from './children.ts';
 import { explainExit, type LogSizes, noteLogs } from './early-exit.ts';
 
@@ -40,6 +41,9 @@ const QUERY_MS = 2000;
  * PostgreSQL doubles its sleep while it waits, and by its end the client is back and blocks the next record.
  */
 const CONFLICT_MS = 1000;
+
+/** For this long after a promotion, the disk is left to the first commits, ms. */
+const FIRST_COMMITS_MS = 1000;
 
 /** Resumes paused replay, because promoting a paused standby takes a second longer. */
 const PREPARE = `SELECT pg_is_in_recovery() AS recovery,
@@ -136,7 +140,12 @@ export async function promoteServer(
     }
     return timeline;
   };
-  return await namingFullDisk(parts, promote);
+  const promoted = namingFullDisk(parts, promote);
+  void keepSegmentsOpen(
+    parts.places.wal,
+    promoted.then(() => parts.clock.wait(FIRST_COMMITS_MS)),
+  );
+  return await promoted;
 }
 
 /**
