@@ -1,4 +1,5 @@
 /** What the cluster uses without a fault: when it is idle, and under pgbench. */
+import { availableParallelism } from 'node:os';
 import { psql } from '../../../test/e2e/containers/cluster-checks.ts';
 import type { Machine } from '../../../test/e2e/containers/machines.ts';
 import { pause } from '../../../test/support/lab/index.ts';
@@ -60,6 +61,9 @@ export const throughput: Row<Settled> = {
   figures: {
     throughput: figure("pgbench's transactions", '1/s', { timesPatroni: 0.97 }),
     overhead: figure('… CPU of all daemons and etcd members meanwhile', '%'),
+    'throughput-half': figure('… the transactions on half of the processors', '1/s', {
+      timesPatroni: 0.97,
+    }),
   },
   // The daemons differ by less than two turns of one do.
   rounds: (requested) => 2 * requested - 1,
@@ -72,13 +76,31 @@ export const throughput: Row<Settled> = {
       const cpu = await Promise.all(
         machines.all.map((one) => measureCpu(one, subject, COUNTED_SECONDS)),
       );
-      const sql = `SELECT count(*) FROM pgbench_history WHERE mtime > now() - interval '${COUNTED_SECONDS} s'`;
-      const rate = Number(await psql(primary, sql)) / COUNTED_SECONDS;
+      const rate = await recentRate(primary);
       const overhead = sum(cpu.map(({ daemon, etcd, service = 0 }) => daemon + etcd + service));
-      return { values: { throughput: rate, overhead } };
+      const half = await rateOnHalf(cluster);
+      return { values: { throughput: rate, overhead, 'throughput-half': half } };
     });
   },
 };
+
+async function recentRate(primary: Machine): Promise<number> {
+  const sql = `SELECT count(*) FROM pgbench_history WHERE mtime > now() - interval '${COUNTED_SECONDS} s'`;
+  return Number(await psql(primary, sql)) / COUNTED_SECONDS;
+}
+
+/** On a slower host, the daemons' fixed work takes a larger share. */
+async function rateOnHalf({ machines, primary }: Settled): Promise<number> {
+  const use = (count: number) => Promise.all(machines.all.map((one) => one.useProcessors(count)));
+  const processors = availableParallelism();
+  await use(Math.ceil(processors / 2));
+  try {
+    await pause(COUNTED_SECONDS * 1000);
+    return await recentRate(primary);
+  } finally {
+    await use(processors);
+  }
+}
 
 /** In percent of a core. */
 async function measureCpu(machine: Machine, subject: Subject, seconds: number) {

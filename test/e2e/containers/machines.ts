@@ -143,6 +143,11 @@ export class Machine {
     this.address = address;
   }
 
+  /** Confines the machine to the host's first processors. */
+  async useProcessors(count: number): Promise<void> {
+    await docker('update', `--cpuset-cpus=0-${count - 1}`, this.#container);
+  }
+
   async powerOn(): Promise<void> {
     await docker('start', this.#container);
     await waitFor(
