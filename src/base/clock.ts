@@ -23,8 +23,14 @@ export interface Clock {
 /** Differences up to this size are the 10 ms steps of the boot clock, not a suspend. */
 const BOOT_CLOCK_STEP_MS = 25;
 
-/** Minimum interval between readings of the boot clock, each of which costs a system call or two. */
-const BOOT_CLOCK_INTERVAL_MS = 5;
+/**
+ * A reading of the boot clock costs several system calls, and one of the wall clock none. The kernel adds a suspend to
+ * both, so the boot clock is read when the wall clock has moved this far against the timers' clock.
+ */
+const WALL_CLOCK_JUMP_MS = 5;
+
+/** The boot clock is also read at this interval, in case a step of the wall clock has cancelled out a suspend. */
+const BOOT_CLOCK_INTERVAL_MS = 1000;
 
 /** Timers do not run during a suspend, so long waits check the clock at this interval. */
 const LONGEST_TIMER_MS = 100;
@@ -40,6 +46,8 @@ export class RealClock implements Clock {
   readonly #onLate: ((ms: number) => void) | undefined;
   #suspendedMs = 0;
   #bootClockReadAt = Number.NEGATIVE_INFINITY;
+  /** The wall clock less `performance.now()`, just before that reading. */
+  #wallOffsetMs = 0;
   readonly #origin = uptime() * 1000 - performance.now();
 
   /** @param onLate is called after each completed wait, with how many ms late it ended */
@@ -49,7 +57,10 @@ export class RealClock implements Clock {
 
   now(): number {
     const fine = performance.now();
-    if (fine - this.#bootClockReadAt >= BOOT_CLOCK_INTERVAL_MS) this.#detectSuspend(fine);
+    const wallOffsetMs = Date.now() - fine;
+    const hasJumped = Math.abs(wallOffsetMs - this.#wallOffsetMs) >= WALL_CLOCK_JUMP_MS;
+    if (hasJumped || fine - this.#bootClockReadAt >= BOOT_CLOCK_INTERVAL_MS)
+      this.#detectSuspend(fine, wallOffsetMs);
     return fine + this.#origin + this.#suspendedMs;
   }
 
@@ -59,10 +70,11 @@ export class RealClock implements Clock {
    * that can be months ahead and would expire every lease, so whole numbers are ignored. This also skips
    * one valid reading in a hundred, which the next call makes up for.
    */
-  #detectSuspend(fine: number): void {
+  #detectSuspend(fine: number, wallOffsetMs: number): void {
     const seconds = uptime();
     if (Number.isInteger(seconds)) return;
     this.#bootClockReadAt = fine;
+    this.#wallOffsetMs = wallOffsetMs;
     // Not `fine`: this process may have been preempted since that reading.
     const behind = seconds * 1000 - performance.now() - this.#origin - this.#suspendedMs;
     if (behind > BOOT_CLOCK_STEP_MS) this.#suspendedMs += behind;
