@@ -17,8 +17,20 @@ type Answer = boolean | null;
 export const anyOf = (answers: readonly Answer[]): Answer =>
   answers.includes(true) || (answers.includes(null) ? null : false);
 
-/** The first matching rule decides. A rule that may match matters only if it would decide otherwise. */
+/** Every round of the health checks asks the same questions, until the members collect their rules again. */
+const verdicts = new WeakMap<readonly HbaRule[], Map<string, Answer>>();
+
 export function admits(rules: readonly HbaRule[], connection: Connection): Answer {
+  const { database, user, address, ssl } = connection;
+  return verdicts
+    .getOrInsertComputed(rules, () => new Map())
+    .getOrInsertComputed(JSON.stringify([database, user, address, ssl]), () =>
+      judge(rules, connection),
+    );
+}
+
+/** The first matching rule decides. A rule that may match matters only if it would decide otherwise. */
+function judge(rules: readonly HbaRule[], connection: Connection): Answer {
   const possible = new Set<boolean>();
   const verdict = (admitted: boolean): Answer => (possible.has(!admitted) ? null : admitted);
   for (const rule of rules) {
@@ -42,7 +54,7 @@ function matches({ type, databases, users, address }: HbaRule, connection: Conne
       users.map((name) => (/^[+/]/.test(name) ? null : name === 'all' || name === connection.user)),
     ),
   ];
-  // The address is by far the most costly field, and the leader judges the rules again and again.
+  // The address is by far the most costly field.
   if (fields.includes(false)) return fields;
   return [...fields, matchesAddress(address, connection.address)];
 }

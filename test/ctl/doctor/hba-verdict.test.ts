@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { admits } from '../../../src/health/hba-verdict.ts';
 import { parseRules } from '../../../src/postgres/diagnostics/hba-rules.ts';
 
@@ -29,4 +29,20 @@ it('keeps no option of a rule, also of a malformed one', () => {
   ]);
   expect(rules.map(({ type }) => type)).toEqual(['host', 'unparsed', 'unparsed']);
   expect(JSON.stringify(rules)).not.toContain('secret');
+});
+
+it('judges a login once for each list of rules', () => {
+  const [rule] = parseRules(['hostssl shop app 10.0.0.0/24 md5']);
+  if (rule === undefined) throw new Error('no rule');
+  const type = vi.fn(() => rule.type);
+  const rules = [Object.defineProperty({ ...rule }, 'type', { get: type })];
+  const login = { database: 'shop', user: 'app', address: '10.0.0.1', ssl: true };
+  expect(admits(rules, login)).toBe(true);
+  type.mockClear();
+  expect(admits(rules, { ...login })).toBe(true);
+  expect(type).not.toHaveBeenCalled();
+
+  for (const other of [{ database: null }, { user: 'x' }, { address: '10.0.1.1' }, { ssl: false }])
+    expect(admits(rules, { ...login, ...other })).toBe(false);
+  expect(admits([], login)).toBe(false);
 });
