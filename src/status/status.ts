@@ -299,11 +299,11 @@ export class Status implements StatusSource {
     return sql?.known ? sql.value.pendingRestart : NOTHING_PENDING;
   }
 
-  #reads(now: number): Pick<Snapshot, 'lagsForReads' | 'overdueForReads'> {
+  #reads(now: number): Required<Pick<Snapshot, 'lagsForReads' | 'overdueForReads'>> {
     const limitMs = this.#settings.maximumLagOnReadsMs;
     const sql = this.#postgres?.sql;
     if (limitMs === undefined || (sql?.known && !sql.value.inRecovery))
-      return { lagsForReads: false };
+      return { lagsForReads: false, overdueForReads: false };
     const knownAt = this.#knowsLeaderPosition() ? now : this.#positionKnownAt;
     const verdict = readVerdict(this.#readLag, now, limitMs, knownAt);
     return { lagsForReads: verdict !== 'fresh', overdueForReads: verdict === 'overdue' };
@@ -442,6 +442,9 @@ export class Status implements StatusSource {
     const sortOrder = this.sortOrder.verdict(sql);
     const isDamaged = this.damageReport.damage !== undefined;
     const settings = isDamaged ? withDamagedTags(this.#settings) : this.#settings;
+    const wal = this.#walReport(postgres, now);
+    const reads = this.#reads(now);
+    // Every health check takes a snapshot. After a spread, V8 would add each further field by a slow call.
     return {
       now,
       scope: this.#identity.scope,
@@ -456,9 +459,11 @@ export class Status implements StatusSource {
       postgres,
       lastHeard: lateAnswer(this.#lastHeard, now, this.#sources.job()),
       streamObstacle: postgres && memory && streamObstacle({ postgres, memory, now }),
-      ...this.#walReport(postgres, now),
+      walUnverifiedMs: wal.walUnverifiedMs,
+      walEnd: wal.walEnd,
       stuck: memory?.streamAttempts?.stuck !== undefined && memory.notStreamingSince !== null,
-      ...this.#reads(now),
+      lagsForReads: reads.lagsForReads,
+      overdueForReads: reads.overdueForReads,
       timedOutAt: this.#timedOutAt,
       state: memberState(member),
       role: memberRole(member),
