@@ -95,7 +95,7 @@ export class PathHistory {
     const last = this.#probes.at(-1)?.outcome;
     const isRecovering = this.#troubleSince !== null;
     const late = this.#late().filter(({ outcome }) => outcome !== 'refused');
-    const lostMs = late.reduce((sum, one) => sum + this.#delayOf(one), 0);
+    const lostMs = late.map(this.#delays()).reduce((sum, ms) => sum + ms, 0);
     const beginsStall = (one: Probe): boolean =>
       this.#probes[this.#probes.indexOf(one) - 1]?.outcome === 'answered';
     const isLossy =
@@ -124,18 +124,16 @@ export class PathHistory {
   }
 
   /** A long distance or a full queue delays all probes alike, so each is compared with the fastest. */
-  #delayOf({ begun, ended }: Probe): number {
+  #delays(): (probe: Probe) => number {
     const answered = this.#probes.filter(({ outcome }) => outcome === 'answered');
-    const others = answered.filter((one) => one.begun !== begun);
-    const fastest =
-      others.length === 0 ? 0 : Math.min(...answered.map((one) => one.ended - one.begun));
-    return ended - begun - fastest;
+    const fastest = Math.min(...answered.map((one) => one.ended - one.begun));
+    return ({ begun, ended }) =>
+      ended - begun - (answered.some((other) => other.begun !== begun) ? fastest : 0);
   }
 
   #late(): Probe[] {
-    return this.#probes.filter(
-      (one) => one.outcome !== 'answered' || this.#delayOf(one) >= LATE_MS,
-    );
+    const delayOf = this.#delays();
+    return this.#probes.filter((one) => one.outcome !== 'answered' || delayOf(one) >= LATE_MS);
   }
 
   #isSteady(): boolean {
