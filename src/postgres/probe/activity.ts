@@ -2,11 +2,10 @@
 import type { Activity } from '../../core/model/activity.ts';
 import { parseLsn } from '../../core/model/lsn.ts';
 import { SENDERS, SLOTS } from '../sql/lock-free-views.ts';
+import type { Prepared } from '../sql/session.ts';
 import { FLUSH_LAG_MS, SENDER_STATE, TIME, WAITING_COMMITS } from './facts.ts';
 
-/** Fails on a standby. */
-export const ACTIVITY_SQL =
-  `SELECT json_build_array(pg_conf_load_time(), pg_current_wal_flush_lsn(),
+const ACTIVITY_SQL = `SELECT json_build_array(pg_conf_load_time(), pg_current_wal_flush_lsn(),
   current_setting('synchronous_standby_names'), ${WAITING_COMMITS},
   (SELECT json_agg(json_build_array(pid, ${SENDER_STATE}, sync_state, flush_lsn, replay_lsn, to_char(reply_time, ${TIME}),
     ${FLUSH_LAG_MS}))
@@ -14,6 +13,9 @@ export const ACTIVITY_SQL =
   (SELECT json_agg(json_build_array(slot_name, active, restart_lsn, confirmed_flush_lsn, wal_status))
     FROM ${SLOTS})
 )::text AS activity`.replace(/\s+/g, ' ');
+
+/** Fails on a standby. */
+export const ACTIVITY_QUERY: Prepared = { name: 'tenure_activity', sql: ACTIVITY_SQL };
 
 type Text = string | null;
 type Sender = [

@@ -11,6 +11,7 @@ import { REPLAY_BLOCKED } from '../replication/conflicts.ts';
 import { slotList } from '../replication/failover-settings.ts';
 import { FORK_SQL, LISTED_SQL, MARK_SQL } from '../replication/slot-files.ts';
 import { ACTIVITY, SENDERS, SLOT_DEFINITION, SLOTS, slotFlag } from '../sql/lock-free-views.ts';
+import type { Prepared } from '../sql/session.ts';
 import type { RequiredSettings } from '../wal/controlfile.ts';
 
 export const TIME = `'YYYY-MM-DD HH24:MI:SS.USTZH:TZM'`;
@@ -34,7 +35,7 @@ const IGNORED_OVERRIDE = `s.source = 'command line' AND f.sourcefile LIKE '%/pos
  * a promotion during the query still causes an error. Replication connections that other members open only for queries
  * are not listed as standbys.
  */
-export const FACTS_SQL = `SELECT json_build_object(
+const FACTS_SQL = `SELECT json_build_object(
   'recovery', pg_is_in_recovery(),
   'version', current_setting('server_version_num')::int,
   'started', to_char(pg_postmaster_start_time(), ${TIME}),
@@ -88,6 +89,8 @@ export const FACTS_SQL = `SELECT json_build_object(
         pg_file_settings f WHERE f.name = s.name AND ${IGNORED_OVERRIDE})) ORDER BY name), '[]')
       FROM pg_settings s WHERE pending_restart)
 )::text AS facts`.replace(/\s+/g, ' ');
+
+export const FACTS_QUERY: Prepared = { name: 'tenure_facts', sql: FACTS_SQL };
 
 /** The document as the query builds it. */
 interface Document {

@@ -28,10 +28,10 @@ import { parseIdentity } from '../sql/upstream.ts';
 import type { ControlData } from '../wal/controlfile.ts';
 import { localTimelines } from '../wal/history.ts';
 import { findWalEnd } from '../wal/wal-end.ts';
-import { ACTIVITY_SQL, parseActivity } from './activity.ts';
+import { ACTIVITY_QUERY, parseActivity } from './activity.ts';
 import { findDamagedFiles } from './damaged-files.ts';
 import { DiskProbe, touch } from './disk-probe.ts';
-import { FACTS_SQL, parseFacts, type ServerFacts } from './facts.ts';
+import { FACTS_QUERY, parseFacts, type ServerFacts } from './facts.ts';
 import { HangWatch } from './hang-watch.ts';
 import { InstalledBinaries } from './installed-binaries.ts';
 import { kernelCounters } from './kernel-counters.ts';
@@ -220,7 +220,7 @@ export class ServerProbe {
     if (!session.connected) return null;
     try {
       const [[row], pinged] = await Promise.all([
-        session.query(ACTIVITY_SQL, SQL_MS),
+        session.query(ACTIVITY_QUERY, SQL_MS),
         this.#sharedPing(),
         // PostgreSQL keeps answering from memory after its data directory has gone.
         access(`${places.dataDir}/PG_VERSION`),
@@ -435,11 +435,11 @@ export class ServerProbe {
     const { session, clock } = this.#parts;
     let rows: readonly { readonly facts?: string | null }[];
     try {
-      rows = await session.query(FACTS_SQL, deadline - clock.now());
+      rows = await session.query(FACTS_QUERY, deadline - clock.now());
     } catch (error) {
       // A promotion ended during the query. The second attempt runs after it.
       if (sqlState(error) !== '55000') throw error;
-      rows = await session.query(FACTS_SQL, Math.max(1, deadline - clock.now()));
+      rows = await session.query(FACTS_QUERY, Math.max(1, deadline - clock.now()));
     }
     const facts = parseFacts(rows[0]?.facts);
     const { sql } = facts;

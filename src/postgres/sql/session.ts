@@ -274,6 +274,28 @@ export async function ask(
   return rows;
 }
 
+/** A frequent query that costs the server more to plan than to run. Each connection prepares it once. */
+export interface Prepared {
+  readonly name: `tenure_${string}`;
+  readonly sql: string;
+}
+
+const preparedNames = new WeakMap<Client, Set<string>>();
+
+/** EXECUTE is one short message, which costs the daemon less than the extended protocol. */
+async function rowsOf(client: Client, query: string | Prepared): Promise<Row[]> {
+  if (typeof query === 'string') return (await client.query<Row>(query)).rows;
+  const names = preparedNames.getOrInsertComputed(client, () => new Set());
+  if (!names.has(query.name)) {
+    await client.query(`PREPARE ${query.name} AS ${query.sql}`).catch((error: unknown) => {
+      // An earlier PREPARE was cancelled after it had taken effect.
+      if (sqlState(error) !== '42P05') throw error;
+    });
+    names.add(query.name);
+  }
+  return await rowsOf(client, `EXECUTE ${query.name}`);
+}
+
 export interface LoginWait {
   /** Wait only until the login is this old, ms. Absent: until it ends. */
   readonly patienceMs?: number | undefined;
@@ -337,14 +359,14 @@ export class Session {
    * @throws TimeoutError, an error of the server, or as {@link connect}
    */
   async query(
-    sql: string,
+    sql: string | Prepared,
     timeoutMs: number,
     wait: LoginWait = { patienceMs: this.#options.patienceMs },
   ): Promise<Row[]> {
     const client = await this.connect(wait);
     let wanted = true;
     // Queued here and not in pg, which would still send a query that its caller has given up.
-    const answer = this.#free.then(async () => (wanted ? (await client.query<Row>(sql)).rows : []));
+    const answer = this.#free.then(() => (wanted ? rowsOf(client, sql) : []));
     this.#free = answer.catch(() => undefined);
     try {
       return await within(this.#options.clock, timeoutMs, 'PostgreSQL', answer);
