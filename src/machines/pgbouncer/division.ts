@@ -1,7 +1,8 @@
 /** Observes all machines' pools, and keeps this machine's part of the budget. pool-sizes.ts decides. */
+import { isDeepStrictEqual } from 'node:util';
 import { clock } from '../../base/clock.ts';
 import { pollUntil } from '../../base/wait.ts';
-import type { PoolSettings } from '../../config/schema/pools.ts';
+import { isOwnName, type PoolSettings } from '../../config/schema/pools.ts';
 import type { PoolerConnection } from '../../postgres/sql/pooler-connection.ts';
 import type { PoolsHealth } from '../../protocol/machine-services.ts';
 import type { Machine } from '../settings.ts';
@@ -20,11 +21,25 @@ import {
 } from './pool-sizes.ts';
 import { type QueueSize, queueSize } from './queue-size.ts';
 import { shortageOf, starvedPools } from './starvation.ts';
-import { connectedIn, type Demand, type PoolerUsage, rememberDemand, sum } from './usage.ts';
+import {
+  connectedIn,
+  type Demand,
+  demandOf,
+  entryOf,
+  type PoolerUsage,
+  rememberDemand,
+  sum,
+} from './usage.ts';
 
 /** An advisory lock in the lookup database, which nothing else uses. */
 const LOCK = 1;
 const LOCK_WAIT = { limitMs: 2000, everyMs: 50 };
+/**
+ * With more entries than this, summed over all machines, it is costly to read all limits and to divide the budget. A decision
+ * that changes nothing then stands for `STANDS_MS`, unless its grounds change.
+ */
+const MANY_ENTRIES = 500;
+const STANDS_MS = 10_000;
 
 export interface DivisionInput {
   readonly settings: PoolSettings;
@@ -47,6 +62,11 @@ export interface DivisionActs {
 
 type Decision = Sizing & { readonly queue: QueueSize | null };
 
+interface Observation {
+  readonly facts: SizingFacts;
+  readonly ceiling: number;
+}
+
 export class Division {
   health: Pick<PoolsHealth, 'shortage' | 'starved'> = {};
   readonly #name: string;
@@ -56,6 +76,11 @@ export class Division {
   #outside: number[] = [];
   #applied = '';
   #roles: Sizes['roles'] = new Map();
+  #standing: {
+    readonly decision: Decision;
+    readonly grounds: unknown;
+    readonly until: number;
+  } | null = null;
 
   constructor(machine: Machine) {
     this.#name = machine.name;
@@ -65,13 +90,7 @@ export class Division {
   async step(input: DivisionInput, acts: DivisionActs): Promise<void> {
     const { settings, rules, primary } = input;
     const chosen = JSON.stringify([settings, rules.size, rules.entries[0]?.most]);
-    const decide = async (): Promise<Decision> => {
-      const { facts, ceiling } = await this.#observe(input, chosen !== this.#applied);
-      const sizing = poolSizes(facts);
-      const queue = input.isQueued ? queueSize(facts, sizing, ceiling) : null;
-      this.health = { shortage: shortageOf(facts), starved: starvedPools(facts, queue?.isFull) };
-      return { ...sizing, queue };
-    };
+    const decide = (): Promise<Decision> => this.#decide(input, chosen !== this.#applied);
     const load = async (decision: Decision): Promise<void> => {
       const { databases, roles, roleLimits, changes, unneeded, queue } = decision;
       if (changes) this.#roles = roles;
@@ -90,16 +109,44 @@ export class Division {
     this.#peers.close();
   }
 
-  async #observe(
-    input: DivisionInput,
-    isNew: boolean,
-  ): Promise<{ readonly facts: SizingFacts; readonly ceiling: number }> {
+  async #decide(input: DivisionInput, isNew: boolean): Promise<Decision> {
+    const standing = this.#standing;
+    if (standing !== null && !isNew && clock.now() < standing.until) {
+      const grounds = groundsOf(input, await this.#observe(input, isNew, true));
+      if (isDeepStrictEqual(grounds, standing.grounds)) return standing.decision;
+    }
+    const observation = await this.#observe(input, isNew, false);
+    const { facts, ceiling } = observation;
+    const sizing = poolSizes(facts);
+    const queue = input.isQueued ? queueSize(facts, sizing, ceiling) : null;
+    this.health = { shortage: shortageOf(facts), starved: starvedPools(facts, queue?.isFull) };
+    const decision = { ...sizing, queue };
+    const stands =
+      facts.entries.length * input.machines.length > MANY_ENTRIES &&
+      !sizing.changes &&
+      sizing.unneeded.length === 0 &&
+      facts.poolers.every(({ pools }) => pools.every(({ waiting }) => waiting === 0));
+    this.#standing = stands
+      ? { decision, grounds: groundsOf(input, observation), until: clock.now() + STANDS_MS }
+      : null;
+    return decision;
+  }
+
+  /** @param keepsLimits the other machines' limits are not read again */
+  async #observe(input: DivisionInput, isNew: boolean, keepsLimits: boolean): Promise<Observation> {
     const { settings, rules, catalog, machines, usage, primary } = input;
-    const peers = await this.#peers.read(machines.filter(({ name }) => name !== this.#name));
+    const peers = await this.#peers.read(
+      machines.filter(({ name }) => name !== this.#name),
+      keepsLimits,
+    );
     const poolers = [usage, ...peers].toSorted((a, b) => (a.machine < b.machine ? -1 : 1));
     this.#demand = rememberDemand(this.#demand, poolers, clock.now());
     const seen = { ...rules, budget: 0, own: this.#name, poolers, demand: this.#demand, isNew };
-    const pooled = sum(allotmentsOf(seen).flatMap(({ pools }) => pools.map(connectedIn)));
+    const used = new Set(poolers.flatMap(({ pools }) => pools.map((one) => entryOf(one.database))));
+    const entries = rules.entries.filter(({ name }) => used.has(name));
+    const pooled = sum(
+      allotmentsOf({ ...seen, entries }).flatMap(({ pools }) => pools.map(connectedIn)),
+    );
     // An earlier catalog's counts of sessions say nothing about the present.
     const isCurrent = primary !== null;
     const counted = isCurrent ? catalog.sessions - pooled : 0;
@@ -112,6 +159,28 @@ export class Division {
     const limitShares = this.#limits.divide({ ...seen, budget }, limits, clock.now());
     return { facts: { ...seen, budget, limitShares }, ceiling: ceilingOf(server, budget) };
   }
+}
+
+/**
+ * All that a decision depends on, except the other machines' limits. Those rise only for new settings or for waiting clients,
+ * and the connections that the clients then get show in their pools.
+ */
+function groundsOf(
+  { rules, usage, isQueued }: DivisionInput,
+  { facts, ceiling }: Observation,
+): unknown {
+  const poolers = facts.poolers.map(({ machine, pools }) => ({
+    machine,
+    pools: pools
+      .filter(({ database }) => !isOwnName(database))
+      .map((pool) => ({
+        ...pool,
+        clients: 0,
+        active: pool.isSession ? pool.active : 0,
+        demand: demandOf(facts.demand, machine, pool),
+      })),
+  }));
+  return [rules, usage.limits, isQueued, facts.budget, facts.limitShares, ceiling, poolers];
 }
 
 /**

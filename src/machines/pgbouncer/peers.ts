@@ -16,8 +16,16 @@ const ANSWER_MS = 500;
 
 export type Peer = Pick<Entry, 'name' | 'address'>;
 
-export async function readUsage(name: string, admin: PoolerConsole): Promise<PoolerUsage> {
-  return usageOf(name, await admin.show('POOLS'), await admin.show('DATABASES'));
+/** @param limits are taken over instead of being read, unless a client waits, whose database may be paused */
+export async function readUsage(
+  name: string,
+  admin: PoolerConsole,
+  limits?: PoolerUsage['limits'],
+): Promise<PoolerUsage> {
+  const pools = await admin.show('POOLS');
+  const usage = limits && { ...usageOf(name, pools, []), limits };
+  if (usage?.pools.every(({ waiting }) => waiting === 0)) return usage;
+  return usageOf(name, pools, await admin.show('DATABASES'));
 }
 
 interface Link {
@@ -35,26 +43,29 @@ export class PeerPoolers {
     this.#machine = machine;
   }
 
-  /** Leaves out those that do not answer. */
-  async read(peers: readonly Peer[]): Promise<PoolerUsage[]> {
+  /**
+   * Leaves out those that do not answer.
+   * @param keepsLimits the limits of the previous read will do
+   */
+  async read(peers: readonly Peer[], keepsLimits: boolean): Promise<PoolerUsage[]> {
     for (const [address, { admin }] of this.#links)
       if (!peers.some((one) => one.address === address)) {
         admin.close();
         this.#links.delete(address);
       }
-    return (await Promise.all(peers.map((peer) => this.#readOne(peer)))).flat();
+    return (await Promise.all(peers.map((peer) => this.#readOne(peer, keepsLimits)))).flat();
   }
 
   close(): void {
     for (const { admin } of this.#links.values()) admin.close();
   }
 
-  async #readOne({ name, address }: Peer): Promise<PoolerUsage[]> {
+  async #readOne({ name, address }: Peer, keepsLimits: boolean): Promise<PoolerUsage[]> {
     const link = this.#links.get(address) ?? { admin: pgbouncerConsole(this.#machine, address) };
     this.#links.set(address, link);
     if (link.reading === undefined) {
       const answered = new AbortController();
-      link.reading = readUsage(name, link.admin)
+      link.reading = readUsage(name, link.admin, keepsLimits ? link.last?.usage.limits : undefined)
         .then((usage) => {
           link.last = { usage, at: clock.now() };
         })
