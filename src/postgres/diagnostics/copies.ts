@@ -4,14 +4,15 @@ import { currentUserName } from '../../base/users/account.ts';
 import type { CopyFacts } from '../../protocol/diagnostics.ts';
 import { failureOf, run } from '../exec/run.ts';
 import type { Parts } from '../parts.ts';
-import { inaccessibleFiles, isOwnReadOnly } from '../provision/inaccessible-files.ts';
+import { isOwnReadOnly } from '../provision/inaccessible-files.ts';
 import { dataVersion } from '../sql/connect.ts';
+import type { FileSearch } from './file-search.ts';
 
 const PROGRAM_MS = 4000;
 
-export async function readCopyFacts(parts: Parts): Promise<CopyFacts> {
+export async function readCopyFacts(parts: Parts, search: FileSearch): Promise<CopyFacts> {
   const version = await dataVersion(parts.places).catch(() => null);
-  const files = version === null ? [] : await inaccessibleFiles(parts);
+  const files = version === null ? [] : await search.read();
   const failedPrograms: CopyFacts['failedPrograms'][number][] = [];
   for (const name of ['pg_rewind', 'pg_basebackup'] as const) {
     const error = await whyNotRunning(parts, name, name === 'pg_rewind' ? version : null);

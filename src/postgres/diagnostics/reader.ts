@@ -9,10 +9,12 @@ import type { RefusedCheck } from '../../protocol/refusals.ts';
 import type { ArchiveKeeper } from '../archive/keeper.ts';
 import type { Credentials } from '../options.ts';
 import type { Parts } from '../parts.ts';
+import { inaccessibleFiles } from '../provision/inaccessible-files.ts';
 import { failedLogin, refusalOfCheck, serverError } from '../sql/server-errors.ts';
 import type { Row } from '../sql/session.ts';
 import { readCommitSettings } from './commit-settings.ts';
 import { readCopyFacts } from './copies.ts';
+import { FileSearch } from './file-search.ts';
 import { readHba } from './hba-rules.ts';
 import { readLogicalSlots } from './logical-slots.ts';
 import { tryLogin } from './logins.ts';
@@ -78,12 +80,14 @@ export class DiagnosticsReader {
   readonly #archive: ArchiveKeeper;
   readonly #inTurn: ReturnType<typeof staggered>;
   readonly #namedCollations: NamedCollations;
+  readonly #fileSearch: FileSearch;
   readonly #running = new Set<string>();
 
   constructor(parts: Parts, archive: ArchiveKeeper) {
     this.#parts = parts;
     this.#archive = archive;
     this.#inTurn = staggered(parts.clock, PREVIOUS_MS);
+    this.#fileSearch = new FileSearch(parts.clock, (deeper) => inaccessibleFiles(parts, deeper));
     this.#namedCollations = new NamedCollations(parts.clock, (database, version) =>
       readMismatches(parts, database, version),
     );
@@ -127,7 +131,7 @@ export class DiagnosticsReader {
       postgresCertificates: part('certificates', () => readCertificates(parts, select)),
       logins: part('logins', () => tryLogins(parts, others)),
       logicalSlots: part('logical slots', () => readLogicalSlots(parts, select, others)),
-      copies: part('files', () => readCopyFacts(parts)),
+      copies: part('files', () => readCopyFacts(parts, this.#fileSearch)),
       error: loginError(),
     });
     close();

@@ -16,26 +16,37 @@ const INACCESSIBLE = `( -type f ( ! -readable -o ! -writable )
   -o -type d ( ! -readable -o ! -executable -o ! -writable ! -empty ) ) -print0 -prune`.split(
   /\s+/,
 );
+/** Reaches each database's directory in `base` and in a tablespace, but not its files. */
+const ABOVE_TABLES = ['-maxdepth', '2'];
 const MOST = 100;
 
 /**
  * A child process walks the tree, because that is many times cheaper for the files of thousands of tables.
+ * @param deeper what an earlier search has found. With it, only these are checked again among the databases' files.
  * @throws PostgresError the search could not run
  */
 export async function inaccessibleFiles(
   parts: Pick<Parts, 'places' | 'clock' | 'configuration'>,
+  deeper?: readonly InaccessibleFile[],
 ): Promise<InaccessibleFile[]> {
   const { places, clock } = parts;
   const result = await run({
     file: 'find',
-    args: ['-H', places.dataDir, ...(await linksIn(places.dataDir)), ...INACCESSIBLE],
+    args: [
+      '-H',
+      places.dataDir,
+      ...(await linksIn(places.dataDir)),
+      ...(deeper ? ABOVE_TABLES : []),
+      ...INACCESSIBLE,
+    ],
     clock,
     stallMs: timeoutsOf(parts).stallMs,
   });
   // find also exits with 1 if PostgreSQL has deleted a directory meanwhile.
   if (result.exitCode === null || /unknown predicate|unrecognized/.test(result.stderr))
     throw new PostgresError(failureOf(result));
-  const paths = result.stdout.split('\0').filter((path) => path.startsWith(places.dataDir));
+  const found = result.stdout.split('\0').filter((path) => path.startsWith(places.dataDir));
+  const paths = [...new Set([...found, ...(deeper ?? []).map(({ path }) => path)])];
   return (await Promise.all(paths.sort().slice(0, MOST).map(examine))).flat();
 }
 
