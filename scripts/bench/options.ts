@@ -20,6 +20,7 @@ const OPTIONS = {
   baseline: text('REV', "alternate with that commit's HAProxy rules; implies --no-patroni"),
   operations: flag('also time join, upgrade, backup, reinit and restore; implies --no-patroni'),
   mb: text('SIZE', 'the size of the data'),
+  members: text('N', 'the members of the cluster'),
   databases: text('N', 'further databases, each with 100 tables'),
   tables: text('N', 'also measure with this many small tables'),
   method: text('NAME', 'only dump, logical or sqlite'),
@@ -35,7 +36,8 @@ const OPTIONS = {
   help: flag('show this text'),
 };
 type Name = keyof typeof OPTIONS;
-type Numeric = 'rounds' | 'databases' | 'tables' | 'idle' | 'seconds' | 'load' | 'logins';
+type Numeric =
+  'rounds' | 'members' | 'databases' | 'tables' | 'idle' | 'seconds' | 'load' | 'logins';
 type Defaults = Readonly<Partial<Record<Name, string>>>;
 
 const COMMON: readonly Name[] = ['json', 'check', 'help'];
@@ -68,6 +70,7 @@ export function parseOptions(syntax: Syntax, args: readonly string[]) {
     rows: (given.rows ?? defaults.rows)?.split(',').map((name) => name.trim()),
     rounds: number('rounds'),
     mb: sizes.map((size) => numberIn('mb', size, 0)),
+    members: number('members'),
     databases: number('databases'),
     tables: number('tables'),
     idle: number('idle'),

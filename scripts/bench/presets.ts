@@ -73,6 +73,11 @@ export const PRESETS: Readonly<Record<string, Preset>> = {
     takes: ['rows', 'mb', 'tables', 'load', 'rounds', 'logs'],
     defaults: { mb: '1000', rounds: '1' },
   },
+  calls: {
+    load: () => import('./calls/target.ts'),
+    takes: ['rows', 'members', 'databases', 'rounds', 'logs'],
+    defaults: { members: '3', rounds: '5' },
+  },
   upgrade: maintenance('upgrade,second-copy', '100,1000'),
   restore: maintenance('restore', '100,1000'),
   reinit: maintenance('reinit', '1000'),

@@ -32,6 +32,10 @@ case $1 in
     sh scripts/env/system-packages.sh pgbackrest openssl iproute2 iptables >&2
     exec sh scripts/env/disks.sh sh scripts/env/unprivileged.sh sh scripts/chaos/enter.sh node $main "$@"
     ;;
+  calls)
+    sh scripts/env/system-packages.sh pgbackrest openssl chromium iproute2 iptables >&2
+    exec sh scripts/env/unprivileged.sh sh scripts/chaos/enter.sh node $main "$@"
+    ;;
   upgrade)
     export TENURE_LAB_NEWER_BIN_DIR="${TENURE_LAB_NEWER_BIN_DIR:-$(sh scripts/env/conda-postgres.sh 17)}"
     export TENURE_LAB_PATH="${TENURE_LAB_NEWER_PGBACKREST_DIR:-$(sh scripts/env/newer-pgbackrest.sh)}"
