@@ -15,6 +15,10 @@ const CLIENTS = 10;
 const BUSY_EVERY_MS = 50;
 /** Lets the pools take their sizes. */
 const WARM_MS = 5000;
+const PROBE_MS = 10;
+const READ_ONLY = '25006';
+/** It needs no table, and waits for a synchronous standby. */
+const WRITE = "SELECT txid_current(), pg_logical_emit_message(true, 'bench', '')";
 const PATIENCE_MS = 30_000;
 const LOGIN = { user: 'app', password: 'bench' };
 
@@ -24,11 +28,12 @@ export interface Roles {
   readonly standbys: readonly TestMachine[];
 }
 
-/** Each resolves with an error of each client that has had one. */
 interface Clients {
-  /** Every idle client sends its next query. */
+  /** The idle clients run queries that overlap, which leaves several server connections in their pool. Errors count from here on. */
+  prepare(): Promise<unknown>;
+  /** Every idle client sends its next query. @returns the error of each that fails */
   wakeIdle(): Promise<string[]>;
-  /** Waits until every busy client commits again. */
+  /** Waits until every busy client commits again. @returns an error of each that has had one */
   stopBusy(): Promise<string[]>;
   close(): Promise<unknown>;
 }
@@ -82,16 +87,20 @@ async function open(machine: TestMachine, database: string): Promise<pg.Client> 
 
 async function connectClients(machine: TestMachine): Promise<Clients> {
   const each = <T>(make: () => T): T[] => Array.from({ length: CLIENTS }, make);
-  await waitFor(
-    `PgBouncer on ${machine.name}`,
-    RESUME_MS,
-    async () => {
-      const client = await open(machine, 'idle');
-      return client.query('SELECT').finally(() => disconnect(client));
-    },
-    500,
-  );
-  const idle = await Promise.all(each(() => open(machine, 'idle')));
+  let idle: pg.Client[] = [];
+  // Before version 1.24, a reload for new pool sizes can fail these queries.
+  const tryToFill = async (): Promise<unknown> => {
+    try {
+      if (idle.length === 0) idle = await Promise.all(each(() => open(machine, 'idle')));
+      return await Promise.all(idle.map((one) => one.query('SELECT pg_sleep(0.2)')));
+    } catch (error) {
+      idle.splice(0).forEach(disconnect);
+      throw error;
+    }
+  };
+  const fillPool = (): Promise<unknown> =>
+    waitFor(`PgBouncer on ${machine.name}`, RESUME_MS, tryToFill, 500);
+  await fillPool();
   const busy = each(
     () =>
       new Writer<pg.Client, object>({
@@ -107,9 +116,12 @@ async function connectClients(machine: TestMachine): Promise<Clients> {
   const commit = (): Promise<unknown> =>
     Promise.all(busy.map((one) => one.acknowledges(5, RESUME_MS)));
   await commit();
-  // Queries that overlap leave several server connections in the pool.
-  await Promise.all(idle.map((one) => one.query('SELECT pg_sleep(0.5)')));
+  let earlier: number[] = [];
   return {
+    async prepare() {
+      await fillPool();
+      earlier = busy.map(({ unknown }) => unknown.length);
+    },
     async wakeIdle() {
       const results = await Promise.allSettled(
         idle.map((one) => one.query('SELECT txid_current()')),
@@ -119,7 +131,9 @@ async function connectClients(machine: TestMachine): Promise<Clients> {
     async stopBusy() {
       await commit();
       await stop();
-      return busy.map(({ lastError }) => lastError).filter((error) => error !== 'none');
+      return busy.flatMap(({ unknown, lastError }, index) =>
+        unknown.length > (earlier[index] ?? 0) ? lastError : [],
+      );
     },
     close() {
       idle.forEach(disconnect);
@@ -129,16 +143,24 @@ async function connectClients(machine: TestMachine): Promise<Clients> {
 }
 
 /** Asks PostgreSQL directly, so that no HAProxy need have noticed the promotion yet. */
-async function watchForWrites(standbys: readonly TestMachine[]): Promise<() => Promise<unknown>> {
-  const clients = await Promise.all(standbys.map((one) => one.connect(PORTS.postgres)));
-  const write = (): Promise<unknown> =>
-    Promise.any(
-      clients.map((one) => one.query("SELECT pg_logical_emit_message(true, 'bench', '')")),
-    );
-  return () =>
-    waitFor('a commit on the new primary', RESUME_MS, write, 10).finally(() =>
-      clients.forEach(disconnect),
-    );
+async function untilWrites(standbys: readonly TestMachine[]): Promise<void> {
+  const writers = standbys.map(
+    (machine) =>
+      new Writer<pg.Client, object>({
+        everyMs: PROBE_MS,
+        retryMs: PROBE_MS,
+        refusals: { codes: [READ_ONLY], retryMs: PROBE_MS },
+        open: () => machine.connect(PORTS.postgres),
+        close: disconnect,
+        insert: (client) => client.query(WRITE).then(() => ({})),
+      }),
+  );
+  const hasCommitted = (): boolean => writers.some(({ acknowledged }) => acknowledged.length > 0);
+  try {
+    await waitFor('a commit on the new primary', RESUME_MS, hasCommitted, 1);
+  } finally {
+    await Promise.all(writers.map((one) => one.stop()));
+  }
 }
 
 interface Change {
@@ -167,11 +189,15 @@ function clientsIn(id: string, title: string, { inject, undo }: Change): Row<Rol
         ...standbys.map(connectClients),
       ]);
       try {
-        const untilWrites = await watchForWrites(standbys);
         await pause(WARM_MS);
+        // A reload for the new sizes may have emptied the idle clients' pools.
+        await Promise.all([local, ...remote].map((one) => one.prepare()));
+        const [pooled] = await primary.values(
+          `SELECT count(*)::int FROM pg_stat_activity WHERE datname = 'idle' AND client_addr <> '${primary.address}'`,
+        );
         const began = performance.now();
         const wake = async () => {
-          await untilWrites();
+          await untilWrites(standbys);
           const seconds = (performance.now() - began) / 1000;
           const ownIdle = local.wakeIdle();
           return { seconds, ownIdle, idle: await Promise.all(remote.map((one) => one.wakeIdle())) };
@@ -190,7 +216,10 @@ function clientsIn(id: string, title: string, { inject, undo }: Change): Row<Rol
           values[name] = texts.length;
           for (const text of new Set(texts)) console.error(`  ${name}: ${text}`);
         }
-        return { values, details: { secondsUntilWrites: seconds } };
+        return {
+          values,
+          details: { secondsUntilWrites: seconds, idleServerConnections: Number(pooled) },
+        };
       } finally {
         await Promise.all([local, ...remote].map((one) => one.close()));
       }
