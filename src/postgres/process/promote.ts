@@ -42,9 +42,6 @@ const QUERY_MS = 2000;
  */
 const CONFLICT_MS = 1000;
 
-/** For this long after a promotion, the disk is left to the first commits, ms. */
-const FIRST_COMMITS_MS = 1000;
-
 /** Resumes paused replay, because promoting a paused standby takes a second longer. */
 const PREPARE = `SELECT pg_is_in_recovery() AS recovery,
   CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn()::text END AS replayed,
@@ -141,10 +138,7 @@ export async function promoteServer(
     return timeline;
   };
   const promoted = namingFullDisk(parts, promote);
-  void keepSegmentsOpen(
-    parts.places.wal,
-    promoted.then(() => parts.clock.wait(FIRST_COMMITS_MS)),
-  );
+  void keepSegmentsOpen(parts, promoted);
   return await promoted;
 }
 

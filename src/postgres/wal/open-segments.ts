@@ -7,15 +7,23 @@
 import { type FileHandle, open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { filesIn, isSegment } from '../archive/wal-files.ts';
+import type { Parts } from '../parts.ts';
 
 const MOST_FILES = 1024;
+/** For this long after a promotion, the disk is left to the first commits. */
+const FIRST_COMMITS_MS = 1000;
 
 /** Uses one thread at a time, because the disk may hang. Never rejects. */
-export async function keepSegmentsOpen(wal: string, until: Promise<unknown>): Promise<void> {
-  const ended = until.catch(() => undefined);
+export async function keepSegmentsOpen(
+  { clock, places: { wal } }: Parts,
+  promotion: Promise<unknown>,
+): Promise<void> {
+  const ended = promotion.catch(() => undefined);
   const names = (await filesIn(wal).catch(() => [])).filter(isSegment).slice(-MOST_FILES);
   const files: (FileHandle | null)[] = [];
   for (const name of names.reverse()) files.push(await open(join(wal, name)).catch(() => null));
+  if (files.length === 0) return;
   await ended;
+  await clock.wait(FIRST_COMMITS_MS);
   for (const file of files) await file?.close().catch(() => undefined);
 }
