@@ -96,6 +96,8 @@ const switchover: Row<Settled> = {
     'distant-switchover-request': figure('… until the request is answered'),
   },
   group: GROUP,
+  // A single lost packet adds 0.2 to 1 s.
+  rounds: (requested) => 2 * requested + 1,
   measure: (cluster) => outage('distant-switchover', cluster, () => switchOver(cluster)),
 };
 
