@@ -2,7 +2,7 @@
  * Fills the current WAL segment at the pace of the standbys, so that a switch of the segment delays no commit.
  *
  * A switch pads the rest of the segment with zeros, and the walsenders send all of them before the next record. Between
- * distant zones that takes seconds, in which no commit is confirmed, and in a switchover the shutdown checkpoint waits behind
+ * distant zones that can take seconds, in which no commit is confirmed, and in a switchover the shutdown checkpoint waits behind
  * them. Filling sends the same number of bytes, but little at a time, and the commits pass in between.
  *
  * The filler is logical decoding messages in transactions that are rolled back. Those change no data, no consumer receives them, and
