@@ -12,8 +12,8 @@ const SETTINGS_MS = 60_000;
 const SHORTEST_TIMEOUT_MS = 10_000;
 /** PostgreSQL counts `archive_timeout` in whole seconds, and the daemon notices a new segment a little late. */
 const MARGIN_MS = 2000;
-/** The duration that is expected of the first fill. */
-const FIRST_FILL_MS = 6000;
+/** The duration that is expected of the first fill. It suits a slow link, because a fill that starts too early costs little. */
+const FIRST_FILL_MS = 20_000;
 /** After a switch, an idle primary writes a few short records, for which PostgreSQL does not switch again. */
 const IDLE_BYTES = 1024;
 /** The longest that a switchover is put off. */
