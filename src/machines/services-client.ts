@@ -13,14 +13,16 @@ import {
   type ServiceReport,
   serviceReportSchema,
 } from '../protocol/machine-services.ts';
-import { Cluster, type Snapshot } from './cluster.ts';
-import { overviewSchema } from './health/overview.ts';
+import { Cluster } from './cluster.ts';
+import { type Overview, overviewSchema } from './health/overview.ts';
 import { askMachine, machineRequest } from './protocol.ts';
 import { type Machine, readMachine } from './settings.ts';
 
 const EXIT_WAIT = { limitMs: 10_000, everyMs: 250 };
 const RETURN_WAIT = { limitMs: 120_000, everyMs: 250 };
 const REGISTRY_MS = 10_000;
+
+type Listed = Pick<Overview['machines'][number], 'name' | 'address' | 'voter'>;
 
 export const SERVICES = machineRequest(
   '/services',
@@ -38,20 +40,18 @@ export const RESTART = machineRequest(
 export function machineServices(
   machine: Machine,
 ): MachineServices & { inspect(address: string): Promise<ServiceReport> } {
-  let known: { readonly snapshot: Snapshot; readonly at: number } | null = null;
+  let known: { readonly machines: readonly Listed[]; readonly at: number } | null = null;
   return {
     inspect: (address) => inspect(machine, address),
     async list() {
-      if (known === null || clock.now() - known.at > REGISTRY_MS) {
-        const cluster = new Cluster(await readMachine(machine.layout));
-        known = { snapshot: await cluster.read().finally(() => cluster.close()), at: clock.now() };
-      }
-      const { registry, voters } = known.snapshot;
+      if (known === null || clock.now() - known.at > REGISTRY_MS)
+        known = { machines: await listMachines(machine), at: clock.now() };
+      const voters = known.machines.filter(({ voter }) => voter);
       return await Promise.all(
-        registry.machines.map(async ({ name, address }) => ({
+        known.machines.map(async ({ name, address, voter }) => ({
           name,
           address,
-          onlyVoter: voters.length === 1 && voters[0] === address,
+          onlyVoter: voter && voters.length === 1,
           ...(await inspect(machine, address)),
         })),
       );
@@ -65,6 +65,21 @@ export function machineServices(
       return obstacle;
     },
   };
+}
+
+/** A machine with a sick network cannot read etcd, and that is when `doctor` needs its report. Its tenure-machine has the last list. */
+async function listMachines(machine: Machine): Promise<readonly Listed[]> {
+  const cluster = new Cluster(await readMachine(machine.layout));
+  try {
+    const { registry, voters } = await cluster.read();
+    return registry.machines.map((one) => ({ ...one, voter: voters.includes(one.address) }));
+  } catch (error) {
+    const own = await askMachine(machine, machine.address, SERVICES, { cached: true });
+    if (!own.known || own.value.overview.machines.length === 0) throw error;
+    return own.value.overview.machines;
+  } finally {
+    cluster.close();
+  }
 }
 
 /** tenure-machine exits after its answer. A caller that still saw it would repeat the request, and get a reset. */
