@@ -92,6 +92,12 @@ it('asks for no change to what tenure-machine maintains', () => {
   };
   expect(found('tenure_pgbouncer')).toEqual([]);
   expect(found('app')[0]?.remedy[0]?.text).toContain('HAProxy');
+
+  const poolers = pooler({ databases: { ...databases, uncheckedRoute: ['app'] } });
+  const { findings } = examine(factsWith({ both: { poolers }, facts: { services: known([]) } }));
+  expect(findings.map(({ remedy }) => remedy[0]?.text)).toEqual([
+    expect.stringContaining('HAProxy'),
+  ]);
 });
 
 it('names the pools that starve or cannot log in', () => {

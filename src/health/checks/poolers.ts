@@ -62,6 +62,9 @@ const NO_CONNECTION_LEFT =
   /too many clients|connection slots are reserved|no more connections allowed/;
 /** PgBouncer's words when nothing accepts its server connections. */
 const NO_ROUTE = /connect (failed|timeout)/;
+/** tenure-machine maintains the entries of its PgBouncer, so no edit of them helps. */
+const CHECK_HAPROXY =
+  "If this lasts, check that the HAProxy on the pooler's machine leads to the primary";
 
 export function hasPoolers({ members }: Facts): boolean {
   return members.some(({ diagnostics }) => diagnostics.known && diagnostics.value.poolers?.length);
@@ -114,7 +117,7 @@ export function* checkPoolers(facts: Facts): Results {
           `The user for ${address} is not allowed to run PAUSE.`,
           "put a user from PgBouncer's admin_users into tenure.poolers",
         );
-      yield* checkPooler(address, result.value);
+      yield* checkPooler(facts, address, result.value);
       yield* checkVersion(facts, address, result.value);
       yield* checkUnidentified(facts, address, result.value);
       yield* checkLookup(address, result.value);
@@ -135,7 +138,7 @@ const warningsOn =
     remedy: [step(remedy)],
   });
 
-function* checkPooler(address: string, pooler: PoolerDiagnostics): Results {
+function* checkPooler(facts: Facts, address: string, pooler: PoolerDiagnostics): Results {
   const { sessionMode = [], uncheckedRoute = [], ownMinPoolSize = [] } = pooler.databases ?? {};
   const warning = warningsOn(address);
   if (pooler.paused.length > 0)
@@ -185,7 +188,9 @@ function* checkPooler(address: string, pooler: PoolerDiagnostics): Results {
       'poolers.route-unchecked',
       `the primary's daemon cannot check the route of ${uncheckedRoute.join(', ')}`,
       'The pause lasts tenure.pooler_route_delay longer, and clients fail if the route is slower.',
-      'Add a database named tenure_probe with the same host and port to pgbouncer.ini',
+      facts.services
+        ? CHECK_HAPROXY
+        : 'Add a database named tenure_probe with the same host and port to pgbouncer.ini',
     );
   if (ownMinPoolSize.length > 0)
     yield warning(
@@ -221,7 +226,7 @@ function* checkUnidentified(facts: Facts, address: string, pooler: PoolerDiagnos
       `no server connection shows which cluster these databases belong to: ${unpaused.join(', ')}`,
       'They are not paused, so a client that becomes active during a switchover gets an error.',
       facts.services
-        ? "If this lasts, check that the HAProxy on the pooler's machine leads to the primary"
+        ? CHECK_HAPROXY
         : "Name this cluster's databases with ?database= in tenure.poolers",
     );
 }
