@@ -228,6 +228,7 @@ describe('two sites', needs(await canCreateNamespaces(), 'network namespaces'), 
     const stranded = writerOn([db1, db2], 'later');
     await stranded.acknowledges(40);
     await link.cut();
+    const cutAt = Date.now();
     await expect.poll(idsAt(db1), POLL).toEqual(['sites.link-stalled']);
     expect(await remedyAt(dr1)).toContain('promote-cluster');
     const { check } = fromGuide('promote-cluster', 'If the primary site is lost');
@@ -245,7 +246,8 @@ describe('two sites', needs(await canCreateNamespaces(), 'network namespaces'), 
     await guarantee('lost commit', () =>
       expect(lost.filter(({ time }) => time < until)).toEqual([]),
     );
-    expect(Math.min(...lost.map(({ time }) => time)) - until).toBeLessThan(10_000);
+    // The first lost commit can be much later, because the promotion may find another segment in the shared archive.
+    expect(cutAt - until).toBeLessThan(10_000);
 
     await expect.poll(idsAt(dr1), POLL).toEqual(['sites.needs-rejoin']);
     const plan = await waitFor('a plan', POLL.timeout, async () => {
