@@ -169,7 +169,7 @@ prepare_tests() {
   # The last release whose Compose cluster had no TLS.
   earlier_release bb2eae796d98716e0d5c049dfafe9977e68e4247
   previous_tree=$release
-  product_image previous "$commit" '' "$release"
+  product_image previous "$commit $earlier_args" '' $earlier_args "$release"
 }
 prepare_postgres() {
   if [ "$suite" = trixie ]; then

@@ -124,6 +124,9 @@ product_image() {
   cached_image "$product" "$text" "$files" docker_build --build-arg DEBIAN="$debian" --build-arg NODE="$node" "$@" -t
 }
 
+# The image of an earlier release gets today's Node.js here, which needs a library that its Dockerfile lacks.
+earlier_args=--build-arg=PACKAGES=libatomic1
+
 # image_on BASE NAME DOCKERFILE [ARGS...]: a test's image. Its context is the folder of DOCKERFILE.
 image_on() {
   base=tenure-test/$1 name=$2 dockerfile=$3

@@ -31,12 +31,12 @@ cleanup() {
 trap cleanup EXIT
 trap 'exit 130' INT TERM HUP
 
-# package_image TARBALL FOLDER TAG
+# package_image TARBALL FOLDER TAG [BUILD_ARG]
 image=localhost/tenure
 package_image() {
   mkdir -p "$2"
   tar -xzf "$1" -C "$2"
-  product_image packaged "$(sha256sum < "$1")" '' -f "$2/package/deploy/helm/Dockerfile" "$2/package"
+  product_image packaged "$(sha256sum < "$1") ${4:-}" '' ${4:-} -f "$2/package/deploy/helm/Dockerfile" "$2/package"
   docker tag tenure-test/packaged "$image:$3"
 }
 build_pause() { printf 'FROM %s\nENTRYPOINT ["sleep", "infinity"]\n' "$debian" | docker_build -t "$1" -; }
@@ -48,7 +48,7 @@ open_images
 base_images
 package_image "$packages/tenure.tgz" "$work" first
 docker tag $image:first $image:second
-package_image "$release"/dist/packages/tenure-[0-9]*.tgz "$work/earlier" earlier
+package_image "$release"/dist/packages/tenure-[0-9]*.tgz "$work/earlier" earlier $earlier_args
 cached_image pause "$bases" '' build_pause
 docker tag tenure-test/pause localhost/pause:1
 docker save -o "$work/images.tar" $image:first $image:second $image:earlier localhost/pause:1
