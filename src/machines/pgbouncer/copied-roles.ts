@@ -1,4 +1,5 @@
 /** Whether the roles may be copied to the auth_file of this machine's PgBouncer. */
+import { readFile } from 'node:fs/promises';
 import { hasBehavior, isAtLeast, versionIn } from '../../base/program-versions.ts';
 import { findProgram, output } from '../system/programs.ts';
 
@@ -14,12 +15,14 @@ export async function copiedRolesProblem(): Promise<string | null> {
   if (path === null) return null;
   const version = await output(path, '--version');
   if (!hasBehavior('confusesRoles', version) || isAtLeast(version, LOOKS_UP)) return null;
-  if (path === DEBIAN_PROGRAM && (await hasFixedPackage())) return null;
+  if (await isFromFixedPackage(path)) return null;
   return `${path} is PgBouncer ${versionIn(version)}, in which one role's password opens every other role (CVE-2026-107350); install Debian's ${FIXED_PACKAGE} or a later version`;
 }
 
-async function hasFixedPackage(): Promise<boolean> {
+/** The contents are compared, because PATH may lead to Debian's program through /sbin or another link. */
+async function isFromFixedPackage(path: string): Promise<boolean> {
   try {
+    if (!(await readFile(path)).equals(await readFile(DEBIAN_PROGRAM))) return false;
     const installed = await output('dpkg-query', '--show', 'pgbouncer');
     await output('dpkg', '--compare-versions', installed.split(/\s/)[1] ?? '', 'ge', FIXED_PACKAGE);
     return true;
