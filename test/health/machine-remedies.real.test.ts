@@ -129,7 +129,8 @@ async function inTheFuture(renew: (machine: Machine) => Promise<unknown>): Promi
   const machine = await readMachine(db2.layout);
   const future = Date.now() + 60 * 86_400_000;
   const wall = vi.spyOn(clock, 'wall').mockReturnValue(new Date(future));
-  const start = vi.mocked(validFromMs).mockReturnValue(future);
+  // Only 0.6.0 issued such certificates. Their validity began five minutes before the issue.
+  const start = vi.mocked(validFromMs).mockReturnValue(future - 300_000);
   await renew(machine).finally(() => {
     wall.mockRestore();
     start.mockReset();
