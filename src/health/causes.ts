@@ -41,6 +41,12 @@ const explainsTemporary: Follows = (_facts, { member, subject }, finding) =>
 
 const lacksRemoteStream: Follows = (_facts, _cause, { id }) => id === 'failover.no-remote-stream';
 
+/** No password or rule helps a login that rejects the server's certificate. */
+const rejectsCertificate: Follows = (_facts, cause, { id, member, problem }) =>
+  id === LOGIN_FAILED &&
+  (member ?? cause.member) === cause.member &&
+  /certificate (has expired|is not yet valid)/.test(problem);
+
 /** By the id of the cause. */
 const CONSEQUENCES: Readonly<Record<string, Follows>> = {
   'failover.member-down': (facts, { member }, finding) => {
@@ -92,6 +98,8 @@ const CONSEQUENCES: Readonly<Record<string, Follows>> = {
   'failover.no-synchronous-standby': lacksStandby,
   'failover.single-copy': lacksStandby,
   [ISOLATED]: followsFromIsolation,
+  'certificates.expired': rejectsCertificate,
+  'certificates.not-yet-valid': rejectsCertificate,
   'certificates.locked-out': followsFromIsolation,
   [LOCK_QUEUE]: followsFromLockQueue,
   [LOGIN_FAILED]: followsFromLogins,

@@ -54,6 +54,23 @@ it.each<[string, Changes, string, RegExp]>([
     /explains failover.no-candidate, failover.not-streaming/,
   ],
   [
+    "an expired certificate of PostgreSQL, for which the members' logins fail",
+    {
+      n2: {
+        logins: known([
+          login({
+            target: 'n1',
+            outcome: 'refused',
+            error: 'n1:5432: its certificate cannot be accepted: certificate has expired',
+            certificate: { notBefore: '2001-01-01T00:00:00Z', notAfter: '2002-01-01T00:00:00Z' },
+          }),
+        ]),
+      },
+    },
+    'certificates.expired',
+    /explains hba.login-failed/,
+  ],
+  [
     'a lost quorum',
     {
       both: { etcd: voters({ readMs: UNKNOWN }) },
