@@ -35,10 +35,12 @@ export function refusedLogins(machines: () => readonly [TestMachine, TestMachine
     }
   }
 
-  /** Waits for exactly these findings. */
+  /** Waits for exactly these findings. A standby that cannot log in also leaves a single copy, which no cause replaces. */
   const finds = (...expected: string[]) =>
     waitFor(`findings [${expected}]`, DEADLINE_MS, async (seen) => {
-      const found = await faultsOn(db1);
+      const found = (await faultsOn(db1)).filter(
+        ({ id }) => expected.length === 0 || id !== 'failover.single-copy',
+      );
       const labels = found.map(({ id, subject }) => `${id} ${subject ?? ''}`.trim());
       seen(`${found.length}: ${labels}: ${JSON.stringify(found)}`);
       return `${labels}` === `${expected}` && found;
