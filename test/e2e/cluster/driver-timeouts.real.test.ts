@@ -92,10 +92,14 @@ describe('a cancelled commit that no standby receives', { timeout: DEADLINE_MS }
 
   it("ends without an acknowledgement when the daemon's session is lost", async () => {
     const { outcome } = await cancelCommit();
-    await primary.query(
-      "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'Tenure'",
-    );
-    await expect.poll(outcome, SOON).toBe('failed');
+    // A daemon that has logged in again before its next look at the commit rightly lets it wait on.
+    const afterLoss = async (): Promise<string> => {
+      await primary.query(
+        "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'Tenure'",
+      );
+      return outcome();
+    };
+    await expect.poll(afterLoss, { ...SOON, interval: 1000 }).toBe('failed');
   });
 
   it('is continued by the next daemon after a crash', async () => {
