@@ -6,7 +6,7 @@ import { belongsTo, withCrowdsJoined } from './crowds.ts';
 import { allFindings, examine, type Report } from './examine.ts';
 import { type Facts, type Finding, leaderOf, statusOf, whySilent } from './facts.ts';
 import { byKey, checkOf } from './identity.ts';
-import { isUnjudged } from './unjudged.ts';
+import { isReplaced, isUnjudged } from './unjudged.ts';
 
 function tracked(facts: Facts, { findings }: Report): Map<string, Finding> {
   return byKey(withCrowdsJoined(facts, findings));
@@ -29,6 +29,7 @@ export class Evidence {
   /** Whether a finding that was not found may stand all the same. @param gaps those that it had when it was found */
   mayHide(finding: TrackedFinding, gaps: readonly string[]): boolean {
     const found = allFindings(this.report);
+    if (isReplaced(this.report.findings, finding)) return false;
     return (
       found.some((one) => belongsTo(one, finding)) ||
       isUnjudged(this.facts, found, finding) ||

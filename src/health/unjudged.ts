@@ -26,6 +26,10 @@ export function isUnjudged(facts: Facts, found: readonly Finding[], finding: Fin
   );
 }
 
+/** One finding names all failing paths, so a new one replaces the one that named another place. */
+export const isReplaced = (found: readonly Finding[], { id }: Finding): boolean =>
+  id === 'services.path-fails' && found.some((one) => one.id === id);
+
 /** A request that gets no answer shows neither how long it takes nor whether it would be accepted. */
 function prevents(failure: Finding, { id, member, subject }: Finding): boolean {
   if (failure.member !== member) return false;

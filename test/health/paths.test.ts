@@ -1,5 +1,7 @@
 import { expect, it } from 'vitest';
+import { examineWithHistory } from '../../src/ctl/doctor/with-history.ts';
 import { checkPaths } from '../../src/health/checks/paths.ts';
+import { Evidence } from '../../src/health/evidence.ts';
 import { examine } from '../../src/health/examine.ts';
 import type { MachineReport } from '../../src/protocol/machine-services.ts';
 import { factsWith, known } from '../ctl/doctor/facts.ts';
@@ -43,6 +45,25 @@ it('does not call a leader down whose REST port is blocked', () => {
   expect(findings).toContainEqual(
     expect.objectContaining({ id: 'services.path-fails', severity: 'error' }),
   );
+});
+
+it('replaces the earlier place of a fault, also while other machines give no report', () => {
+  const withPaths = (paths: string[], status = {}) => ({
+    ...factsWith({ status }),
+    services: known(
+      machinesWith(paths).map((one) =>
+        one.name === 'n2' ? one : { ...one, health: undefined, error: 'no answer' },
+      ),
+    ),
+  });
+  const ofPaths = ({ id }: { id: string }) => id === 'services.path-fails';
+  const [found] = examine(withPaths(['n2 n1 rest-port'])).findings.filter(ofPaths);
+  const earlier = { ...found, since: '2030-01-01T00:00:00.000Z', unverified: true };
+  const facts = withPaths(['n2 n1 large-packets', 'n2 n3 large-packets'], {
+    health: { findings: [earlier] },
+  });
+  expect(examineWithHistory(facts).findings.filter(ofPaths)).toMatchObject([{ subject: 'n2' }]);
+  expect(new Evidence(facts).mayHide(earlier, [])).toBe(false);
 });
 
 it('leaves a machine that is off to the other checks', () => {

@@ -10,7 +10,7 @@ import { withPossibleSteps } from '../../health/quorum-loss.ts';
 import { silenceOf } from '../../health/silences.ts';
 import { withSince } from '../../health/since.ts';
 import { summarize } from '../../health/summary.ts';
-import { isUnjudged } from '../../health/unjudged.ts';
+import { isReplaced, isUnjudged } from '../../health/unjudged.ts';
 import { verdictOf } from '../../health/verdict.ts';
 import type { Finding, HealthSummary, TrackedFinding, Verdict } from '../../protocol/health.ts';
 import type { OtherSite } from '../../protocol/other-site.ts';
@@ -80,6 +80,7 @@ function couldMiss(
 ): boolean {
   // The cluster has joined the findings that tenurectl lists one by one.
   if (findings.some((one) => belongsTo(one, finding))) return false;
+  if (isReplaced(findings, finding)) return false;
   if (isUnjudged(facts, findings, finding)) return true;
   const gaps = unchecked.filter(({ checks }) => checks.includes(checkOf(finding)));
   if (finding.unverified) return gaps.length > 0;
