@@ -31,12 +31,14 @@ export async function tryLink(target: ProbeTarget, tls: PeerTls): Promise<LinkTr
     handshakes(addressOf(url), TRIAL_HANDSHAKES),
     handshakes(target, POSTGRES_HANDSHAKES),
   ]);
-  const lostHandshakes = daemon.filter((reach) => reach === 'silent').length;
+  const lostHandshakes = daemon.filter(({ reach }) => reach === 'silent').length;
+  const times = daemon.flatMap(({ reach, ms }) => (reach === 'answered' ? ms : []));
   if (lostHandshakes >= LOSSY_HANDSHAKES) stop.abort();
   const transferred = await transferring;
   return {
     lostHandshakes,
-    postgresAccepts: postgres.some((reach) => reach === 'answered' || reach === 'unknown'),
+    handshakeMs: times.sort((a, b) => a - b)[times.length >> 1],
+    postgresAccepts: postgres.some(({ reach }) => reach === 'answered' || reach === 'unknown'),
     transfer: isPrompt || (transferred?.bytes ?? 0) >= TRIAL_BYTES ? transferred : null,
   };
 }
@@ -51,9 +53,17 @@ function closesPromptly(address: Address): Promise<boolean> {
   return succeeds(once(socket.end().resume(), 'end'));
 }
 
-function handshakes(address: Address, count: number): Promise<Reach[]> {
-  const attempt = (): Promise<Reach> =>
-    handshake(address, HANDSHAKE_MS).then(() => 'answered', reachOf);
+interface Handshake {
+  readonly reach: Reach;
+  readonly ms: number;
+}
+
+function handshakes(address: Address, count: number): Promise<Handshake[]> {
+  const attempt = async (): Promise<Handshake> => {
+    const startedAt = performance.now();
+    const reach = await handshake(address, HANDSHAKE_MS).then((): Reach => 'answered', reachOf);
+    return { reach, ms: performance.now() - startedAt };
+  };
   return Promise.all(Array.from({ length: count }, attempt));
 }
 

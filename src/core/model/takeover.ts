@@ -71,6 +71,8 @@ export function isLinkFault(how: Unreachable['how']): how is LinkFault {
 export interface LinkTrial {
   /** How many TCP handshakes with its REST port lost a packet. */
   readonly lostHandshakes: number;
+  /** The median time of the other handshakes. It only decides how a fault is named. */
+  readonly handshakeMs?: number | undefined;
   readonly postgresAccepts: boolean;
   /** How much of a large answer of its daemon arrived, and in what time. Null: unknown. */
   readonly transfer: { readonly bytes: number; readonly ms: number } | null;

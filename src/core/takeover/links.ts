@@ -16,6 +16,8 @@ export const TRIAL_BYTES = 400 * 1024;
 const FEWER_LOST = 1 / 4;
 const FEW_HANDSHAKES = 2;
 const TIMES_FASTER = 10;
+/** A link that drops large packets passes small ones without delay. Behind a full queue, they take this much longer. */
+const QUEUED_MS = 100;
 
 /** For a standby that has shown in another way that its own network is sound. */
 export const SOUND_LINK: LinkTrial = {
@@ -38,6 +40,7 @@ function faultBeside(leader: LinkTrial, other: LinkTrial): LinkFault | null {
   const [slow, fast] = [leader.transfer, other.transfer];
   if (slow === null || slow.bytes >= TRIAL_BYTES || fast === null || fast.bytes < TRIAL_BYTES)
     return null;
-  if (slow.bytes === 0) return 'large-packets';
+  const isQueued = (leader.handshakeMs ?? 0) - (other.handshakeMs ?? 0) >= QUEUED_MS;
+  if (slow.bytes === 0) return isQueued ? 'slow-link' : 'large-packets';
   return (TIMES_FASTER * slow.bytes) / slow.ms <= fast.bytes / fast.ms ? 'slow-link' : null;
 }

@@ -18,6 +18,8 @@ describe('the fault of the leader', () => {
     ['30 % loss, and a dead third member', losing(20), [losing(40), link()], 'lossy'],
     ['no large packet', sending(0), [link()], 'large-packets'],
     ['a link of 1 Mbit/s', sending(100_000), [link()], 'slow-link'],
+    ['a link whose queue is full', { ...sending(0), handshakeMs: 400 }, [link()], 'slow-link'],
+    ['no large packet from afar', { ...sending(0), handshakeMs: 30 }, [link()], 'large-packets'],
     ['a blocked port', blocked, [link()], 'port-blocked'],
     ['1 % loss', losing(3), [link()], null],
     ['loss on every link', losing(20), [losing(16)], null],
