@@ -3,6 +3,7 @@ import { examineWithHistory } from '../../src/ctl/doctor/with-history.ts';
 import { checkPaths } from '../../src/health/checks/paths.ts';
 import { Evidence } from '../../src/health/evidence.ts';
 import { examine } from '../../src/health/examine.ts';
+import type { Finding } from '../../src/protocol/health.ts';
 import type { MachineReport } from '../../src/protocol/machine-services.ts';
 import { factsWith, known } from '../ctl/doctor/facts.ts';
 
@@ -58,7 +59,7 @@ it('replaces the earlier place of a fault, also while other machines give no rep
   });
   const ofPaths = ({ id }: { id: string }) => id === 'services.path-fails';
   const [found] = examine(withPaths(['n2 n1 rest-port'])).findings.filter(ofPaths);
-  const earlier = { ...found, since: '2030-01-01T00:00:00.000Z', unverified: true };
+  const earlier = { ...(found as Finding), since: '2030-01-01T00:00:00.000Z', unverified: true };
   const facts = withPaths(['n2 n1 large-packets', 'n2 n3 large-packets'], {
     health: { findings: [earlier] },
   });

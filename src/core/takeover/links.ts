@@ -16,7 +16,7 @@ export const TRIAL_BYTES = 400 * 1024;
 const FEWER_LOST = 1 / 4;
 const FEW_HANDSHAKES = 2;
 const TIMES_FASTER = 10;
-/** A link that drops large packets passes small ones without delay. Behind a full queue, they take this much longer. */
+/** Behind a full queue, handshakes take at least this much longer. */
 const QUEUED_MS = 100;
 
 /** For a standby that has shown in another way that its own network is sound. */
@@ -28,7 +28,14 @@ export const SOUND_LINK: LinkTrial = {
 
 /** Null: the link to the leader is sound, or none of the others is better. */
 export function faultOfLeader(leader: LinkTrial, others: readonly LinkTrial[]): LinkFault | null {
-  return others.map((other) => faultBeside(leader, other)).find(Boolean) ?? null;
+  for (const other of others) {
+    const fault = faultBeside(leader, other);
+    if (fault === null) continue;
+    // A full queue can lose just the transfer, or just PostgreSQL's handshakes. A filter would not delay the other packets.
+    const isQueued = (leader.handshakeMs ?? 0) - (other.handshakeMs ?? 0) >= QUEUED_MS;
+    return isQueued && fault !== 'lossy' ? 'slow-link' : fault;
+  }
+  return null;
 }
 
 function faultBeside(leader: LinkTrial, other: LinkTrial): LinkFault | null {
@@ -40,7 +47,6 @@ function faultBeside(leader: LinkTrial, other: LinkTrial): LinkFault | null {
   const [slow, fast] = [leader.transfer, other.transfer];
   if (slow === null || slow.bytes >= TRIAL_BYTES || fast === null || fast.bytes < TRIAL_BYTES)
     return null;
-  const isQueued = (leader.handshakeMs ?? 0) - (other.handshakeMs ?? 0) >= QUEUED_MS;
-  if (slow.bytes === 0) return isQueued ? 'slow-link' : 'large-packets';
+  if (slow.bytes === 0) return 'large-packets';
   return (TIMES_FASTER * slow.bytes) / slow.ms <= fast.bytes / fast.ms ? 'slow-link' : null;
 }

@@ -19,6 +19,12 @@ describe('the fault of the leader', () => {
     ['no large packet', sending(0), [link()], 'large-packets'],
     ['a link of 1 Mbit/s', sending(100_000), [link()], 'slow-link'],
     ['a link whose queue is full', { ...sending(0), handshakeMs: 400 }, [link()], 'slow-link'],
+    [
+      'a queue that loses three handshakes',
+      { ...blocked, handshakeMs: 400 },
+      [link()],
+      'slow-link',
+    ],
     ['no large packet from afar', { ...sending(0), handshakeMs: 30 }, [link()], 'large-packets'],
     ['a blocked port', blocked, [link()], 'port-blocked'],
     ['1 % loss', losing(3), [link()], null],

@@ -32,7 +32,7 @@ export const sicknessVariants: readonly Variant[] = [
     'a link is sound if small packets pass',
     'large packets dropped',
     {
-      find: "if (slow.bytes === 0) return isQueued ? 'slow-link' : 'large-packets';",
+      find: "if (slow.bytes === 0) return 'large-packets';",
       replace: 'if (slow.bytes === 0) return null;',
     },
   ),
