@@ -92,8 +92,14 @@ export class Announcer {
       this.#failoversSeenAt.set(key, since);
       const status = this.#statusAfter(record.at);
       const incident = (status?.leader?.name === record.to ? this.#conditions(status) : []).find(
-        ({ muted, content }) =>
+        ({ key: topic, muted, content }) =>
           !muted &&
+          // A known warning that the new primary shares, such as an old etcd, has not moved the role.
+          !(
+            content.severity === 'warning' &&
+            content.machines?.includes(record.to ?? '') &&
+            topicOf(journal, topic)?.last.state === 'open'
+          ) &&
           content.machines?.includes(record.from ?? '') &&
           beganTogether(String(content.finding?.since), record.at ?? ''),
       );

@@ -400,6 +400,19 @@ describe('one incident', () => {
     });
   });
 
+  it('is not repeated with a failover if it only warns of all machines', async () => {
+    const everywhere = now('old etcd on db1, db2, db3', { member: null });
+    await show(30, everywhere);
+    site.kill('db1');
+    site.primary = 'db3';
+    site.failovers = [record()];
+    await show(60, everywhere);
+    expect(site.delivered.map(({ event, findings }) => [event, findings?.length])).toEqual([
+      ['finding', 1],
+      ['failover', undefined],
+    ]);
+  });
+
   it.each([
     [25, ['failover Failover from db1 to db3.']],
     [50, ['failover Failover from db1 to db3.', 'open db1: down']],
