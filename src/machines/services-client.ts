@@ -43,9 +43,12 @@ export function machineServices(
   let known: { readonly machines: readonly Listed[]; readonly at: number } | null = null;
   return {
     inspect: (address) => inspect(machine, address),
-    async list() {
+    async list(options) {
       if (known === null || clock.now() - known.at > REGISTRY_MS)
-        known = { machines: await listMachines(machine), at: clock.now() };
+        known = {
+          machines: await listMachines(machine, options?.orLastKnown === true),
+          at: clock.now(),
+        };
       const voters = known.machines.filter(({ voter }) => voter);
       return await Promise.all(
         known.machines.map(async ({ name, address, voter }) => ({
@@ -67,13 +70,13 @@ export function machineServices(
   };
 }
 
-/** A machine with a sick network cannot read etcd, and that is when `doctor` needs its report. Its tenure-machine has the last list. */
-async function listMachines(machine: Machine): Promise<readonly Listed[]> {
+async function listMachines(machine: Machine, orLastKnown: boolean): Promise<readonly Listed[]> {
   const cluster = new Cluster(await readMachine(machine.layout));
   try {
     const { registry, voters } = await cluster.read();
     return registry.machines.map((one) => ({ ...one, voter: voters.includes(one.address) }));
   } catch (error) {
+    if (!orLastKnown) throw error;
     const own = await askMachine(machine, machine.address, SERVICES, { cached: true });
     if (!own.known || own.value.overview.machines.length === 0) throw error;
     return own.value.overview.machines;

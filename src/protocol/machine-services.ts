@@ -161,7 +161,11 @@ export interface MachineReport extends ServiceReport {
 }
 
 export interface MachineServices {
-  list(): Promise<readonly MachineReport[]>;
+  /**
+   * With `orLastKnown`, tenure-machine's last list of the machines is used if etcd cannot be read, as on a machine with a
+   * sick network. That is enough for a report, but not for a change.
+   */
+  list(options?: { readonly orLastKnown: boolean }): Promise<readonly MachineReport[]>;
   /** Null: the instance has been stopped, or is about to be. A lost answer is a temporary obstacle. */
   restart(address: string, request: RestartRequest): Promise<Obstacle | null>;
 }

@@ -81,7 +81,7 @@ function logicalSlotsIn(view: ClusterView | null): Facts['logicalSlots'] {
 }
 
 async function askServices(session: Session): Promise<Facts['services']> {
-  const value = await (await session.services?.())?.list();
+  const value = await (await session.services?.())?.list({ orLastKnown: true });
   return value && { known: true, value };
 }
 
