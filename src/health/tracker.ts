@@ -2,7 +2,7 @@
 import { scaled } from '../base/time-scale.ts';
 import { isRoutineJob } from '../core/model/job-kind.ts';
 import type { ClusterStatus } from '../protocol/cluster-status.ts';
-import type { Finding, TrackedFinding } from '../protocol/health.ts';
+import { beganTogether, type Finding, type TrackedFinding } from '../protocol/health.ts';
 import type { PeerChecks } from '../protocol/health-schemas.ts';
 import { explains, isSlowEtcd } from './causes.ts';
 import { kindOf } from './checks/index.ts';
@@ -118,7 +118,23 @@ export class Tracker {
       else this.#entries.delete(key);
     }
     for (const [key, finding] of found) this.#entries.set(key, this.#follow(key, finding, seen));
+    this.#dropEarlySymptoms(found, evidence);
     this.#lastAt = at;
+  }
+
+  /**
+   * A symptom may count before its cause does. If both began together, it was never a fault of its own, and the incident
+   * continues with the cause. An older finding stays, because its end would be announced as an all-clear.
+   */
+  #dropEarlySymptoms(found: ReadonlyMap<string, Finding>, { facts }: Evidence): void {
+    const causes = [...this.#entries].flatMap(([key, { raised, finding }]) =>
+      raised && found.has(key) ? finding : [],
+    );
+    for (const [key, { finding }] of this.#entries) {
+      const isCause = (cause: TrackedFinding): boolean =>
+        beganTogether(cause.since, finding.since) && explains(facts, cause, finding);
+      if (!found.has(key) && causes.some(isCause)) this.#entries.delete(key);
+    }
   }
 
   #continuedSlowness(at: number): TrackedFinding | undefined {

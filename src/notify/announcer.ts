@@ -1,6 +1,8 @@
 /** Writes failovers, discarded commits and changed findings into the journal. */
 import { scaled } from '../base/time-scale.ts';
 import type { ClusterStatus } from '../protocol/cluster-status.ts';
+import type { FailoverRecord } from '../protocol/failover-record.ts';
+import { beganTogether } from '../protocol/health.ts';
 import {
   awaitsCause,
   awaitsHandover,
@@ -23,7 +25,7 @@ import {
   lockout,
   withCommits,
 } from './events.ts';
-import { beganTogether, incidentsOf, isMuted } from './incidents.ts';
+import { incidentsOf, isMuted } from './incidents.ts';
 import { topicOf, withMessage } from './journal.ts';
 import type { ToldFinding } from './message.ts';
 import { isAuthor, type PeerState } from './peers.ts';
@@ -91,31 +93,47 @@ export class Announcer {
       const since = seenAt.get(key) ?? at;
       this.#failoversSeenAt.set(key, since);
       const status = this.#statusAfter(record.at);
-      const incident = (status?.leader?.name === record.to ? this.#conditions(status) : []).find(
-        ({ key: topic, muted, content }) =>
-          !muted &&
-          // A known warning that the new primary shares, such as an old etcd, has not moved the role.
-          !(
-            content.severity === 'warning' &&
-            content.machines?.includes(record.to ?? '') &&
-            topicOf(journal, topic)?.last.state === 'open'
-          ) &&
-          content.machines?.includes(record.from ?? '') &&
-          beganTogether(String(content.finding?.since), record.at ?? ''),
-      );
-      const isWell =
-        !status?.health?.confirming &&
-        status?.members.some(
-          (one) => one.name === record.from && one.replication?.upstream === record.to,
-        );
-      // A finding about a silent member is certain to come, and would need a message of its own.
-      const isConfirming = status?.health?.confirming && this.silent.includes(record.from ?? '');
-      if (!incident && !isWell && at - since < (isConfirming ? CAUSE_MS : AFTERMATH_MS)) continue;
+      if (this.#mayBeSick(record)) continue;
+      const incident = status ? this.#incidentOf(record, status) : undefined;
+      const former = status?.members.find(({ name }) => name === record.from);
+      const confirming = status?.health?.confirming === true;
+      const isKnown =
+        status && incident
+          ? !awaitsCause(incident, status, shared.origin().now)
+          : !confirming && former?.replication?.upstream === record.to;
+      // A finding about a member that gives no answer is certain to come, and would need a message of its own.
+      const isCertain = confirming && (former?.state === 'unknown' || former?.slow);
+      if (!isKnown && at - since < (isCertain ? CAUSE_MS : AFTERMATH_MS)) continue;
       const origin = { ...shared.origin(), author: record.to ?? '' };
       const { content } = failover(origin.cluster, record, incident?.content);
       const told = { key, content: withCommits(content, this.#commits(status)) };
       shared.update(withMessage(journal, told, origin));
     }
+  }
+
+  /** A former primary that hears from no other member cannot know what they have sent, and its view is the wrong one. */
+  #mayBeSick({ from }: FailoverRecord): boolean {
+    const { name } = this.#context;
+    const members = this.#status?.members ?? [];
+    const hearsOthers = members.some((one) => one.name !== name && one.server !== null);
+    return from === name && !hearsOthers && !this.#context.isPrimary();
+  }
+
+  /** What is wrong with the former primary, and has begun with the failover. */
+  #incidentOf({ from, to, at }: FailoverRecord, status: ClusterStatus): Condition | undefined {
+    if (status.leader?.name !== to) return undefined;
+    // A known warning that the new primary shares, such as an old etcd, has not moved the role.
+    const isShared = ({ key, content }: Condition): boolean =>
+      content.severity === 'warning' &&
+      content.machines?.includes(to ?? '') === true &&
+      topicOf(this.#shared.journal, key)?.last.state === 'open';
+    return this.#conditions(status).find(
+      (one) =>
+        !one.muted &&
+        !isShared(one) &&
+        one.content.machines?.includes(from ?? '') &&
+        beganTogether(String(one.content.finding?.since), at ?? ''),
+    );
   }
 
   async announceDiscarded(): Promise<void> {

@@ -1,8 +1,9 @@
 /** Compares the conditions with what was announced, and holds back short and flapping ones. No I/O. */
 import { scaled } from '../base/time-scale.ts';
 import type { ClusterStatus } from '../protocol/cluster-status.ts';
+import { beganTogether } from '../protocol/health.ts';
 import type { Condition } from './events.ts';
-import { beganTogether, DAMAGED, keyOf, SYMPTOMS, toldIn } from './incidents.ts';
+import { DAMAGED, keyOf, SYMPTOMS, toldIn } from './incidents.ts';
 import {
   type Journal,
   type Origin,
@@ -139,7 +140,7 @@ function delayOf({ kind, topic, content, isTold }: Change, wallMs: number): numb
  * or if it has an error that is no symptom.
  */
 export function awaitsCause(
-  { topic, content, isTold }: Change,
+  { topic, content, isTold }: Pick<Change, 'content'> & Partial<Change>,
   { health }: ClusterStatus,
   wallMs: number,
 ): boolean {

@@ -7,12 +7,9 @@
  * describe them all. A wrong guess hides nothing: it only puts two faults into one message.
  */
 import type { ClusterStatus } from '../protocol/cluster-status.ts';
-import type { TrackedFinding } from '../protocol/health.ts';
+import { beganTogether, type TrackedFinding } from '../protocol/health.ts';
 import type { Journal, Topic } from './journal.ts';
 import type { Message, ToldFinding } from './message.ts';
-
-/** Findings begin together if they are first seen within this time. The costly checks need about a minute. */
-const TOGETHER_MS = 120_000;
 
 /** These say what fails, and not why. Any other finding of their incident is more likely its cause. */
 export const SYMPTOMS =
@@ -95,9 +92,6 @@ function continues({ last, silenced }: Topic, finding: TrackedFinding, all: Mach
   if (finding.member === null && finding.severity === 'error') return machines.length > 0;
   return machinesOf(finding, all).some((name) => machines.includes(name));
 }
-
-export const beganTogether = (one: string, other: string): boolean =>
-  Math.abs(Date.parse(one) - Date.parse(other)) <= TOGETHER_MS;
 
 /** Causes come before symptoms, errors before warnings, a member's findings before the cluster's, and then the earlier. */
 function byTellingPower(a: TrackedFinding, b: TrackedFinding): number {

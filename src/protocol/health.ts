@@ -11,3 +11,9 @@ export type TrackedFinding = Parsed<typeof schemas.trackedFinding>;
 export type HealthSummary = Parsed<typeof schemas.healthSummary>;
 export type Verdict = Parsed<typeof schemas.verdict>;
 export type ClusterHealth = Parsed<typeof schemas.clusterHealth>;
+
+/** Findings begin together if they are first seen within this time. The costly checks need about a minute. */
+const TOGETHER_MS = 120_000;
+
+export const beganTogether = (one: string, other: string): boolean =>
+  Math.abs(Date.parse(one) - Date.parse(other)) <= TOGETHER_MS;

@@ -2,8 +2,8 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { beganTogether } from '../../src/notify/incidents.ts';
 import type { ClusterStatus } from '../../src/protocol/cluster-status.ts';
+import { beganTogether } from '../../src/protocol/health.ts';
 import { Cluster, Lab, type Node } from '../support/lab/index.ts';
 import { type Receiver, startReceiver } from '../support/lab/receiver.ts';
 import { sampleSettings } from '../support/lab/sample.ts';

@@ -135,6 +135,24 @@ it.each<[string, Changes, Changes]>([
   expect(daemon.sees(5)).toEqual([]);
 });
 
+it.each([
+  ['drops a symptom that began with its cause', 30, ['failover.member-down']],
+  ['keeps an older finding behind a new cause', 300, ['etcd.voter-down', 'failover.member-down']],
+])('%s', (_name, seconds, ids) => {
+  const voters = ['n1', 'n2', 'n3'].map((name) => ({
+    name,
+    host: name,
+    healthy: name !== 'n2',
+    drained: false,
+  }));
+  const status = { etcd: { voters } };
+  const daemon = new Daemon();
+  expect(daemon.sees(seconds, { status })).toEqual(['etcd.voter-down']);
+  const off = { status, standby: { ...DOWN.standby, host: 'n2' } };
+  expect(daemon.sees(5, off)).toContain('etcd.voter-down');
+  expect(daemon.sees(30, off).sort()).toEqual(ids);
+});
+
 it('does not clear a member that is down by draining it', () => {
   const daemon = new Daemon();
   daemon.sees(15, DOWN);

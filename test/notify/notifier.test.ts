@@ -400,6 +400,29 @@ describe('one incident', () => {
     });
   });
 
+  it('is not told by a former primary that reaches the receiver and no member', async () => {
+    site.brokenLinks = ['db1 db2', 'db1 db3', 'db2 db1', 'db3 db1'];
+    site.primary = 'db3';
+    site.failovers = [record()];
+    await site.pass(60);
+    site.brokenLinks = [];
+    await site.pass(60);
+    expect(site.delivered).toMatchObject([{ event: 'failover', sender: 'db3' }]);
+  });
+
+  it('waits with its failover while a symptom lacks its cause', async () => {
+    site.kill('db1');
+    site.primary = 'db3';
+    site.confirming = true;
+    site.failovers = [record()];
+    await show(16, now('db1 is slow', { id: 'failover.slow' }));
+    site.confirming = false;
+    await show(60, now('paths meet at db1', { id: 'services.path-fails' }));
+    expect(site.delivered.map(({ findings }) => findings?.map(({ id }) => id))).toEqual([
+      ['services.path-fails'],
+    ]);
+  });
+
   it('is not repeated with a failover if it only warns of all machines', async () => {
     const everywhere = now('old etcd on db1, db2, db3', { member: null });
     await show(30, everywhere);
