@@ -231,7 +231,7 @@ export const CATALOGUE: Readonly<Record<string, Incident>> = {
     plant: ({ standby }, scene) => onNetwork(scene, scene.site.network.drop(standby.name, {})),
   },
   'large-packets': {
-    fault: { names: ['primary'], cause: /large packets/, endedBy: 'hand' },
+    fault: { names: ['primary'], cause: /Only large packets are lost/, endedBy: 'hand' },
     async plant({ primary }, scene) {
       const dropped = scene.site.network.drop(primary.name, { largerThan: 1300 });
       const mend = await onNetwork(scene, dropped);

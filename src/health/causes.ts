@@ -4,6 +4,7 @@ import { SERVICE_UNITS } from '../protocol/machine-services.ts';
 import { kindOf } from './checks/index.ts';
 import { followsFromLockQueue, LOCK_QUEUE } from './checks/lock-queues.ts';
 import { followsFromLogins, LOGIN_FAILED } from './checks/logins.ts';
+import { dropsLargePackets } from './checks/paths.ts';
 import { type Facts, type Finding, hostIn, statusOf, step } from './facts.ts';
 import { byKey } from './identity.ts';
 import { followsFromIsolation, ISOLATED } from './isolation.ts';
@@ -125,6 +126,9 @@ function isUnreached(
   name: string,
   { id, member, subject, problem }: Finding,
 ): boolean {
+  // Its ports accept connections and its lease is renewed, as on a machine that is only slow.
+  if (id === SLOW)
+    return dropsLargePackets(facts, name) && slowMembers(facts).every((one) => one === name);
   if (id === 'failover.api-unreachable') return member === name;
   if (id === 'services.stopped') return member === name && problem.endsWith('does not answer.');
   if (id === 'failover.member-down')

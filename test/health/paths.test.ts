@@ -48,6 +48,16 @@ it('does not call a leader down whose REST port is blocked', () => {
   );
 });
 
+it.each([
+  ['large-packets', ['services.path-fails']],
+  ['lossy', ['failover.slow', 'services.path-fails']],
+])('explains the timeouts of a member only by large packets: %s', (fault, ids) => {
+  const facts = factsWith({ standby: { server: null, slow: true } });
+  const services = known(machinesWith([`n1 n2 ${fault}`, `n3 n2 ${fault}`]));
+  const { findings } = examine({ ...facts, services });
+  expect(findings.map(({ id }) => id).filter((id) => /slow|path/.test(id))).toEqual(ids);
+});
+
 it('replaces the earlier place of a fault, also while other machines give no report', () => {
   const withPaths = (paths: string[], status = {}) => ({
     ...factsWith({ status }),

@@ -5,6 +5,7 @@ import {
   type Facts,
   type Finding,
   leaderOf,
+  machinesOf,
   type Results,
   type Step,
   statusOf,
@@ -68,13 +69,19 @@ function isServerUp(facts: Facts, { to, fault }: Path, paths: readonly Path[]): 
 }
 
 /** Whether the other machines reach this member's PostgreSQL, and only its daemon's port is closed to them. */
-export function lacksOnlyRestPort({ services }: Facts, name: string): boolean {
-  const machines = services?.known ? services.value : [];
+export const lacksOnlyRestPort = (facts: Facts, name: string): boolean =>
+  allPathsHave(facts, name, 'rest-port');
+
+export const dropsLargePackets = (facts: Facts, name: string): boolean =>
+  allPathsHave(facts, name, 'large-packets');
+
+function allPathsHave(facts: Facts, name: string, expected: PathFault): boolean {
+  const machines = machinesOf(facts);
   const { address } = machines.find((one) => one.name === name) ?? {};
   const paths = machines
     .flatMap(({ health }) => health?.routes?.paths ?? [])
     .filter(({ to }) => to === address);
-  return paths.length > 0 && paths.every(({ fault }) => fault === 'rest-port');
+  return paths.length > 0 && paths.every(({ fault }) => fault === expected);
 }
 
 function pathsFail(

@@ -119,7 +119,7 @@ export class PathHistory {
     const failed = this.#probes.filter(({ begun }) => begun >= since);
     const outcomes = failed.flatMap(({ outcome }) => (outcome === 'answered' ? [] : outcome));
     if (outcomes.at(-1) === 'refused') return 'refused';
-    const isLarge = outcomes.length > 0 && outcomes.every((one) => one === 'large-packets');
+    const isLarge = outcomes.includes('large-packets') && !outcomes.includes('silent');
     return isLarge ? 'large-packets' : 'silent';
   }
 

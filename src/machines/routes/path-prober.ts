@@ -5,15 +5,20 @@ import { EchoSession } from '../../postgres/sql/echo-session.ts';
 import { type Destination, sqlState } from '../../postgres/sql/session.ts';
 import { type Machine, readPasswords, serverTrust } from '../settings.ts';
 import { awaitAnswer } from './await-answer.ts';
+import { losesHandshake } from './handshake-probe.ts';
 import { LATE_MS, type Outcome, PathHistory, type PathState } from './path-history.ts';
 import { sendSmallRequest } from './small-request.ts';
 
 const ANSWER_MS = 5000;
+const SMALL_ANSWER_MS = 2 * LATE_MS;
 /** The pause between two probes while the path is examined closely. */
 const CLOSE_MS = 200;
 const AFTER_FAILURE_MS = 1000;
 /** PostgreSQL logs each login that it rejects. A server that is starting or full is asked again sooner than one that refuses the role. */
 const AFTER_REJECTION_MS = { passing: 5000, lasting: 30_000 };
+
+/** While PostgreSQL is stopped, tenure-machine is probed in its place: first when a switchover would be over, and then rarely. */
+const STOPPED = { afterMs: 2000, everyMs: 15_000 };
 
 /** The SQLSTATEs of a wrong password or pg_hba rule, a missing database and a missing privilege. */
 const LASTING_STATES = /^(28|3D|42)/;
@@ -27,6 +32,7 @@ export class PathProber {
   #endedAt = Number.NEGATIVE_INFINITY;
   #notBefore = 0;
   #examineUntil = 0;
+  #handshakeNotBefore = 0;
   #isClosed = false;
 
   constructor(machine: Machine, host: string) {
@@ -86,7 +92,7 @@ export class PathProber {
         this.#onWaited,
       );
       if (login.kind === 'silent') return await this.#whySilent();
-      if (login.kind === 'failed') return this.#whyFailed(login.error);
+      if (login.kind === 'failed') return await this.#whyFailed(login.error);
     }
     this.#history.begin();
     const { kind } = await awaitAnswer(this.#session.echo(), ANSWER_MS, this.#onWaited);
@@ -110,14 +116,25 @@ export class PathProber {
   async #whySilent(): Promise<Outcome> {
     this.#session.close();
     const server = { host: this.#host, port: this.#machine.ports.postgres };
-    const small = await sendSmallRequest(server, 2 * LATE_MS, this.#onWaited);
+    const small = await sendSmallRequest(server, SMALL_ANSWER_MS, this.#onWaited);
     return small === 'answers' ? 'large-packets' : 'silent';
   }
 
-  #whyFailed(error: unknown): Outcome {
+  /** A primary that was deposed for dropping large packets cannot rejoin, so its PostgreSQL stays stopped. */
+  async #whyRefused(): Promise<Outcome> {
+    if (this.state.faultMs < STOPPED.afterMs || clock.now() < this.#handshakeNotBefore)
+      return 'refused';
+    const server = { host: this.#host, port: this.#machine.ports.machine };
+    const limits = { largeMs: ANSWER_MS, smallMs: SMALL_ANSWER_MS };
+    if (await losesHandshake(server, limits, this.#onWaited)) return 'large-packets';
+    this.#handshakeNotBefore = clock.now() + STOPPED.everyMs;
+    return 'refused';
+  }
+
+  async #whyFailed(error: unknown): Promise<Outcome> {
     this.#session.close();
     if (error instanceof Error && 'syscall' in error && error.syscall === 'connect')
-      return 'refused';
+      return await this.#whyRefused();
     const { passing, lasting } = AFTER_REJECTION_MS;
     this.#notBefore =
       clock.now() + (LASTING_STATES.test(sqlState(error) ?? '') ? lasting : passing);

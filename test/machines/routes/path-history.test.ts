@@ -60,6 +60,7 @@ it.each<[Outcome[], string | null]>([
   [['large-packets', 'large-packets'], 'large-packets'],
   [['silent', 'large-packets'], 'silent'],
   [['silent', 'refused'], 'refused'],
+  [['refused', 'large-packets'], 'large-packets'],
   [['silent', 'rejected'], null],
 ])('names the fault after the outcomes %j', (outcomes, fault) => {
   const history = new PathHistory();
