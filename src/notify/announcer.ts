@@ -229,6 +229,9 @@ export class Announcer {
       (one) => one.id === 'failover.isolated' && isMuted(one),
     );
     if (own) return differences(journal, [own]).filter(({ key }) => key === own.key && !isPlanned);
+    // etcd shows a leader that renews its lease. If several members are out of reach, the fault is most likely this one's.
+    if (reachesNobody && unreachable.length > 1 && (status.leader?.name ?? name) !== name)
+      return [];
     const { lastReadAt } = status.etcd;
     const isAway = (key: string): boolean =>
       [...unreachable, ...this.silent].some((one) => isolation(one).key === key);

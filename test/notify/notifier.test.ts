@@ -404,8 +404,10 @@ describe('one incident', () => {
     site.brokenLinks = ['db1 db2', 'db1 db3', 'db2 db1', 'db3 db1'];
     site.primary = 'db3';
     site.failovers = [record()];
+    site.ownFindings = { db1: [now('down', { member: 'db1' })] };
     await site.pass(60);
     site.brokenLinks = [];
+    site.ownFindings = {};
     await site.pass(60);
     expect(site.delivered).toMatchObject([{ event: 'failover', sender: 'db3' }]);
   });

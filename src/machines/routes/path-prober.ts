@@ -19,6 +19,8 @@ const AFTER_REJECTION_MS = { passing: 5000, lasting: 30_000 };
 
 /** While PostgreSQL is stopped, tenure-machine is probed in its place: first when a switchover would be over, and then rarely. */
 const STOPPED = { afterMs: 2000, everyMs: 15_000 };
+/** tenure-machine closes a connection whose handshake takes 5 s, which would look like an answer. */
+const HANDSHAKE_LIMITS = { largeMs: 2000, smallMs: SMALL_ANSWER_MS };
 
 /** The SQLSTATEs of a wrong password or pg_hba rule, a missing database and a missing privilege. */
 const LASTING_STATES = /^(28|3D|42)/;
@@ -125,8 +127,7 @@ export class PathProber {
     if (this.state.faultMs < STOPPED.afterMs || clock.now() < this.#handshakeNotBefore)
       return 'refused';
     const server = { host: this.#host, port: this.#machine.ports.machine };
-    const limits = { largeMs: ANSWER_MS, smallMs: SMALL_ANSWER_MS };
-    if (await losesHandshake(server, limits, this.#onWaited)) return 'large-packets';
+    if (await losesHandshake(server, HANDSHAKE_LIMITS, this.#onWaited)) return 'large-packets';
     this.#handshakeNotBefore = clock.now() + STOPPED.everyMs;
     return 'refused';
   }
