@@ -28,6 +28,7 @@ export class Members {
   ownFindings: Record<string, TrackedFinding[]> = {};
   failovers: FailoverRecord[] = [];
   discarded: Record<string, DiscardedCommits[]> = {};
+  /** Empty: nobody holds the leader key. */
   primary = 'db1';
   hasEtcd = true;
   cutOff = '';
@@ -101,7 +102,7 @@ export class Members {
     return {
       source: name,
       collectedAt: this.clock.wall().toISOString(),
-      leader: { name: this.primary },
+      leader: this.primary ? { name: this.primary } : null,
       etcd: { reachable, lastReadAt: this.#hasReadEtcd.has(name) ? this.etcdReadAt : null },
       members: this.#knownTo(name).map((one) => ({
         name: one,

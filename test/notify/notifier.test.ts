@@ -509,6 +509,7 @@ describe('one incident', () => {
   it('waits for a read of etcd on a member that reaches nobody', async () => {
     site.etcdReadAt = site.clock.wall().toISOString();
     site.brokenLinks = ['db3 db1', 'db3 db2', 'db1 db3', 'db2 db3'];
+    site.primary = '';
     await site.pass(1);
     site.ownFindings = { db3: [now('no primary', ERROR)] };
     await site.pass(30);
