@@ -354,6 +354,7 @@ describe('a full disk', needs(canMount, 'mount namespaces'), () => {
   it('has a primary again after all disks had no byte left', async () => {
     const former = await primary();
     const pids = all.map(daemonOf);
+    const from = logOf(former).length;
     writeFileSync(broken, '');
     // Stopped daemons stand for a writer that is faster than their measurements.
     for (const pid of pids) process.kill(pid, 'SIGSTOP');
@@ -364,7 +365,9 @@ describe('a full disk', needs(canMount, 'mount namespaces'), () => {
     );
     const error = await crash.catch(String);
     for (const pid of pids) process.kill(pid, 'SIGCONT');
-    expect(error).toContain('No space left');
+    // The checkpointer may be the first to fail, and the session is then only disconnected.
+    expect(error).toMatch(/No space left|terminated/);
+    await expect.poll(() => logOf(former).slice(from), POLL).toMatch(/PANIC: .*No space left/);
     const waiting = readdirSync(join(walOf(former), 'archive_status')).filter((name) =>
       name.endsWith('.ready'),
     );
