@@ -113,6 +113,7 @@ export interface LoopOptions {
   readonly unreachable?: () => Observation['unreachable'];
   readonly unreachableStandbys?: () => Observation['unreachableStandbys'];
   readonly reachesStandbys?: () => boolean;
+  readonly awaitsVotes?: () => boolean;
   readonly observer?: LoopObserver | undefined;
   readonly log: Log;
 }
@@ -327,6 +328,7 @@ export class Loop {
       unreachable: this.#options.unreachable?.(),
       unreachableStandbys: this.#options.unreachableStandbys?.(),
       reachesStandbys: partial.suspended && this.#options.reachesStandbys?.(),
+      awaitsVotes: partial.suspended && this.#options.awaitsVotes?.(),
       stopping: this.#stopping,
       watchdogFailure: this.#options.fence.watchdog.failure,
       memory: this.#memory,

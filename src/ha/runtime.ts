@@ -344,6 +344,7 @@ export class Runtime {
       name: this.#options.identity.name,
       holdsLeaderKey: () => this.#lease.facts().holdsLeaderKey,
       starvation: () => this.status.starvation(this.#options.postgres.pace?.()),
+      runsJob: () => this.#jobs.running,
       needsSuspension: () => this.#fencing.mayTakeWrites() && !this.failsafe.active,
       onChange: (why) => {
         this.hint(why);
@@ -417,6 +418,7 @@ export class Runtime {
       unreachable: () => this.#watches.unreachable,
       unreachableStandbys: () => this.#watches.standbys.unreachable,
       reachesStandbys: () => this.#watches.reachesStandbys,
+      awaitsVotes: () => this.#watches.awaitsVotes,
       onSeen: (observation) => this.#onSeen(observation),
       exclusiveWork: this.#options.exclusiveWork,
       log,

@@ -208,10 +208,12 @@ export interface Observation {
   readonly unreachable?: Unreachable | undefined;
   /** On the leader, by name: standbys whose daemon and PostgreSQL are both unreachable. */
   readonly unreachableStandbys?: Readonly<Record<string, UnreachableTimes>> | undefined;
-  /** This primary was cut off, so the daemon has stopped its processes with SIGSTOP. */
+  /** This primary was cut off or starved, so the daemon has stopped its processes with SIGSTOP. */
   readonly suspended?: true;
   /** During a suspension: too many synchronous standbys answer for a takeover, and know of no successor. */
   readonly reachesStandbys?: boolean | undefined;
+  /** During a suspension: this primary has just told its standbys that it is starved. */
+  readonly awaitsVotes?: boolean | undefined;
   /** The daemon is shutting down. */
   readonly stopping: boolean;
   /** Why a required watchdog cannot be used; null if it is usable or not required. */

@@ -97,7 +97,7 @@ export const RULES_BY_SUBJECT = {
     },
     'takeover.suspended': {
       level: 'warning',
-      text: 'A primary that was cut off from etcd and its synchronous standbys stays suspended while it may have been replaced.',
+      text: 'A primary that is starved, or was cut off from etcd and its synchronous standbys, stays suspended while it may be replaced.',
     },
     'takeover.resume': {
       level: 'warning',

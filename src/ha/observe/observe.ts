@@ -131,6 +131,7 @@ export interface ObservationContext {
   readonly unreachable?: Observation['unreachable'];
   readonly unreachableStandbys?: Observation['unreachableStandbys'];
   readonly reachesStandbys?: Observation['reachesStandbys'];
+  readonly awaitsVotes?: Observation['awaitsVotes'];
   readonly stopping: boolean;
   readonly watchdogFailure: string | null;
   readonly memory: Memory;

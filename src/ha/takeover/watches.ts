@@ -9,6 +9,7 @@ import type { Settings } from '../../core/model/settings.ts';
 import type { LeaderReport, Unreachable } from '../../core/model/takeover.ts';
 import { memberNamed, upstreamOf } from '../../core/situation.ts';
 import { isSynchronous } from '../../core/sync/eligibility.ts';
+import { takeoverObstacle } from '../../core/takeover/conditions.ts';
 import { openVotes } from '../../core/takeover/votes.ts';
 import type { ProbeTarget } from '../../peers/leader-probe.ts';
 import type { Peers } from '../../peers/peers.ts';
@@ -19,7 +20,11 @@ import { IsolationWatch } from './isolation-watch.ts';
 import { LeaderWatch } from './leader-watch.ts';
 import { LinkWatch } from './link-watch.ts';
 import { StandbyWatches, type WatchedStandby } from './standby-watches.ts';
+import { StarvationReport } from './starvation-report.ts';
 import { StarvationWatch } from './starvation-watch.ts';
+
+const CUT_OFF = 'this primary is cut off from its synchronous standbys, and may have been replaced';
+const STARVED = 'this primary gets too little processor time, and asks its standbys to take over';
 
 export interface WatchesOptions {
   readonly name: string;
@@ -29,6 +34,8 @@ export interface WatchesOptions {
   readonly postgres: Pick<Postgres, 'observe' | 'suspension' | 'commitsWereHeld' | 'pace'>;
   /** The mean of `cpuWaitRatio`, if this leader is starved and wants to give way. */
   readonly starvation?: () => number | undefined;
+  /** A job such as a switchover is under way, and needs a PostgreSQL that answers. */
+  readonly runsJob?: () => boolean;
   /** False as soon as this member has released the key, even before the HA loop reads etcd again. */
   readonly holdsLeaderKey: () => boolean;
   /** PostgreSQL may accept writes, and its standbys have not agreed to failsafe mode, which rules a takeover out. */
@@ -50,11 +57,16 @@ export class TakeoverWatches {
   readonly #options: WatchesOptions;
   readonly #etcdTrial: EtcdTrial;
   #wanted = '';
-  #lastRead: { readonly cluster: ClusterView; readonly at: number } | null = null;
+  #lastRead: {
+    readonly cluster: ClusterView;
+    readonly settings: Settings;
+    readonly at: number;
+  } | null = null;
   #leader: LeaderWatch | null = null;
   #link: LinkWatch | null = null;
   #starvation: StarvationWatch | null = null;
   #isolation: IsolationWatch | null = null;
+  #starvationReport: StarvationReport | null = null;
 
   constructor(options: WatchesOptions) {
     this.#options = options;
@@ -82,10 +94,15 @@ export class TakeoverWatches {
     return this.#isolation?.isolated === false;
   }
 
+  /** This leader has suspended PostgreSQL and reported that it is starved, so its standbys may be about to vote. */
+  get awaitsVotes(): boolean {
+    return this.#starvationReport?.awaitsVotes === true;
+  }
+
   /** After each successful read of the HA loop. */
   see(cluster: ClusterView, settings: Settings): void {
     const { name, clock, peers, store, onChange } = this.#options;
-    const read = { cluster, at: clock.now() };
+    const read = { cluster, settings, at: clock.now() };
     this.#lastRead = read;
     const wanted = wantedWatch(name, cluster, settings);
     const text = wanted === null ? '' : JSON.stringify(wanted);
@@ -96,7 +113,12 @@ export class TakeoverWatches {
     if (wanted === null) return;
     const { target } = wanted;
     const common = { ...wanted, clock, readEtcd: () => store.read() };
-    if (target === null)
+    if (target === null) {
+      this.#starvationReport = new StarvationReport({
+        clock,
+        starvation: () => this.#options.starvation?.(),
+        suspend: () => this.#mayBeTakenOver() && this.#suspend(STARVED),
+      });
       this.#isolation = new IsolationWatch({
         ...common,
         peers,
@@ -106,9 +128,9 @@ export class TakeoverWatches {
         },
         lastRead: () => this.#lastRead ?? read,
         onChange: (isolated) => this.#reportIsolation(isolated),
-        onCutOff: () => this.#suspend(),
+        onCutOff: () => this.#suspend(CUT_OFF),
       });
-    else {
+    } else {
       this.#link = new LinkWatch({
         ...common,
         peers,
@@ -137,18 +159,24 @@ export class TakeoverWatches {
   probedBy(standby: string): LeaderReport {
     this.standbys.probedBy(standby);
     if (this.#isolation === null) return { commitsHeld: false };
-    const { postgres, starvation } = this.#options;
+    const { postgres } = this.#options;
     const commitsHeld =
       postgres.commitsWereHeld?.() === true &&
       (this.#otherStandbys().length > 1 || this.#etcdTrial.hasFailed());
     this.#isolation.probedBy(standby, commitsHeld);
-    const cpuWaitRatio = starvation?.();
+    const cpuWaitRatio = this.#starvationReport?.next();
     return { commitsHeld, ...(cpuWaitRatio !== undefined && { cpuWaitRatio }) };
   }
 
   /** Another member has the leader key. On a sick network, the HA loop needs seconds to read that and stop the primary. */
   replaced(): void {
-    if (this.#isolation !== null && this.#options.postgres.commitsWereHeld?.()) this.#suspend();
+    if (this.#isolation !== null && this.#options.postgres.commitsWereHeld?.())
+      this.#suspend(CUT_OFF);
+  }
+
+  #mayBeTakenOver(): boolean {
+    if (this.#lastRead === null || this.#options.runsJob?.()) return false;
+    return takeoverObstacle(this.#lastRead.cluster, this.#lastRead.settings, false) === null;
   }
 
   /** The members besides the leader and this one. */
@@ -171,22 +199,27 @@ export class TakeoverWatches {
     this.#link = null;
     this.#starvation = null;
     this.#isolation = null;
+    this.#starvationReport = null;
   }
 
-  /** Runs outside the HA loop, which is waiting for etcd. The loop's rules end the suspension. */
-  #suspend(): void {
+  /**
+   * Runs outside the HA loop, which is waiting for etcd. The loop's rules end the suspension.
+   * @returns whether it has begun one
+   */
+  #suspend(why: string): boolean {
     const { postgres, holdsLeaderKey, needsSuspension, log, onChange } = this.#options;
-    if (postgres.suspension?.active !== false || !holdsLeaderKey() || !needsSuspension()) return;
+    if (postgres.suspension?.active !== false || !holdsLeaderKey() || !needsSuspension())
+      return false;
     try {
       postgres.suspension.begin();
     } catch (error) {
       log('error', `could not suspend PostgreSQL: ${messageOf(error)}`, { event: 'fence.failed' });
     }
-    if (!postgres.suspension.active) return;
-    const text =
-      'suspended PostgreSQL: this primary is cut off from its synchronous standbys, and may have been replaced';
+    if (!postgres.suspension.active) return false;
+    const text = `suspended PostgreSQL: ${why}`;
     log('warning', text, { event: 'fence.suspended' });
     onChange(text);
+    return true;
   }
 
   #reportIsolation(isolated: boolean): void {

@@ -206,6 +206,11 @@ export const cases: readonly Case[] = [
   }),
   ...group('takeover.suspended', [], 'it may have been replaced, or is about to be', {
     'a suspended primary without etcd': suspended({}, { cluster: noEtcd }),
+    'a starved primary that awaits the votes': suspended({}, { awaitsVotes: true }),
+    'a starved primary that awaits the votes without etcd': suspended(
+      {},
+      { cluster: noEtcd, reachesStandbys: true, awaitsVotes: true },
+    ),
     'a suspended primary whose standbys have voted': suspended({}, votedFor(100)),
   }),
   ...group('takeover.resume', ['resumeServer'], 'it was not replaced', {

@@ -307,6 +307,9 @@ describe('the suspension of a primary', () => {
     told = [] as PeerFacts[],
     needed = true,
     held = false,
+    starvation = (): number | undefined => undefined,
+    runsJob = false,
+    view = cluster(),
   } = {}) {
     const suspension = {
       active: false,
@@ -329,11 +332,13 @@ describe('the suspension of a primary', () => {
       postgres: { observe: never, suspension, commitsWereHeld: () => held },
       holdsLeaderKey: () => true,
       needsSuspension: () => needed,
+      starvation,
+      runsJob: () => runsJob,
       onChange: () => undefined,
       log: () => undefined,
     });
     onTestFinished(() => watches.stop());
-    watches.see(cluster(), settings());
+    watches.see(view, settings());
     return { watches, suspension };
   }
 
@@ -351,6 +356,34 @@ describe('the suspension of a primary', () => {
       true,
       false,
     ]);
+  });
+
+  it('precedes the report of a starvation, which lasts until the votes are due', async () => {
+    etcdAnswers = true;
+    let ratio: number | undefined = 80;
+    const { watches, suspension } = watched({ starvation: () => ratio });
+    const probed = () => [
+      watches.probedBy('n2').cpuWaitRatio,
+      suspension.active,
+      watches.awaitsVotes,
+    ];
+    expect(probed()).toEqual([80, true, true]);
+    ratio = undefined;
+    await pass(4900);
+    expect(probed()).toEqual([80, true, true]);
+    await pass(100);
+    suspension.active = false;
+    expect(probed()).toEqual([undefined, false, false]);
+    ratio = 90;
+    expect(probed()).toEqual([90, false, false]);
+  });
+
+  it.each([
+    ['no takeover is possible', { view: cluster({ sync: null }) }],
+    ['a switchover has begun', { runsJob: true }],
+  ])('spares a starved leader if %s', (_if, options) => {
+    const { watches, suspension } = watched({ starvation: () => 80, ...options });
+    expect([watches.probedBy('n2').cpuWaitRatio, suspension.active]).toEqual([80, false]);
   });
 
   it('begins when a standby knows a successor', async () => {
