@@ -66,7 +66,9 @@ function upstreamGone(situation: Situation): Decision | null {
   const restored = clonesWithoutLeader && !tags.nostream && !paused && job.role === 'standby';
   // So does a standby that has lost WAL below its minimum recovery point. It makes no progress then (rule S14).
   const stalled = observation.now - Math.max(job.startedAt, job.heardAt ?? 0) >= STARTING_MS;
-  const waits = stalled && !tags.nostream && !paused && job.role === 'standby';
+  // Before the leader's promotion, the same start would only be repeated (follow.become-candidate).
+  const canFollow = otherLeader.role !== 'replica' && !tags.nostream && !paused;
+  const waits = stalled && canFollow && job.role === 'standby';
   if (!restored && !waits && job.upstream === undefined) return null;
   const upstream = job.upstream ?? 'no upstream';
   if (upstream === otherLeader.name) return null;

@@ -64,6 +64,23 @@ it.each([
 });
 
 it.each([
+  ['primary', 'busy.upstream-gone'],
+  ['replica', 'busy.wait'],
+])('a slow start without an upstream, while the leader is a %s', (role, rule) => {
+  const members = [given.member('n1', { role }), given.member('n2')];
+  const observation = given.replica({
+    cluster: given.known(given.cluster({ members })),
+    job: {
+      ...given.ended('start', true),
+      role: 'standby',
+      outcome: null,
+      startedAt: given.NOW - 70_000,
+    },
+  });
+  expect(decide(observation).rule).toBe(rule);
+});
+
+it.each([
   ['one timeline behind it', 2, 'n3'],
   ['two behind, whose histories it may lack', 3, 'n1'],
 ])('replicatefrom of a standby that is %s', (_what, timeline, upstream) => {
