@@ -145,7 +145,10 @@ export function awaitsCause(
   wallMs: number,
 ): boolean {
   if (isTold || topic?.last.state === 'open') return false;
-  if (!health?.confirming || ['wait', 'fail'].includes(health.verdict?.writes ?? '')) return false;
+  // Commits also wait for a few seconds before a primary continues alone. A lasting stop is an error.
+  const haveStopped =
+    content.severity === 'error' && ['wait', 'fail'].includes(health?.verdict?.writes ?? '');
+  if (!health?.confirming || haveStopped) return false;
   if (content.findings?.some(({ id, severity }) => severity === 'error' && !SYMPTOMS.test(id)))
     return false;
   const ages = content.findings?.map(({ since }) => Math.abs(wallMs - Date.parse(since)));

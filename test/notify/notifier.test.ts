@@ -369,6 +369,13 @@ describe('one incident', () => {
     expect(site.told).toEqual(['open no primary']);
   });
 
+  it('waits for the cause of a warning while commits wait for a moment', async () => {
+    site.confirming = true;
+    site.verdict.writes = 'wait';
+    await show(16, now('not streaming', { id: 'failover.not-streaming' }));
+    expect(site.told).toEqual([]);
+  });
+
   it('says when its error has ended and a warning stays', async () => {
     const down = now('down');
     await show(30, down, now('one copy', ERROR));
