@@ -126,6 +126,11 @@ describe(
       await primary.query(`SELECT pg_create_logical_replication_slot('plain', 'test_decoding'),
         pg_create_logical_replication_slot('cdc', 'test_decoding', failover => true)`);
       await getsCopy(second);
+      // An election ranks the members by what their daemons have published.
+      const published = async (key: string) =>
+        (await cluster.etcd.get(`/service/demo/${key}`))?.value;
+      await expect.poll(() => published('status'), POLL).toContain('"cdc"');
+      await expect.poll(() => published(`members/${second.name}`), POLL).toContain('"cdc"');
       await write(primary);
     });
 
