@@ -40,22 +40,27 @@ export async function readHba(parts: Parts, select: Select): Promise<HbaFacts> {
         FILTER (WHERE type IS NOT NULL), '[]') AS rules,
       coalesce(json_agg(line_number) FILTER (WHERE type IS NULL OR error IS NOT NULL AND type <> 'hostssl'), '[]') AS invalid
     FROM pg_hba_file_rules`);
-  if (!standby && (await isGateClosed(places.conf)))
+  const { lines: asPrimary, key } = primaryRules(parts);
+  const isGated = await isGateClosed(places.conf);
+  if (isGated && (!standby || asPrimary === null))
     throw new PostgresError('the client gate is closed, so temporary pg_hba rules are in force');
   const { pgHba, byRole, admittedNetworks } = configuration.settings;
   const rejecting = admittedNetworks
     ? parseRules(rejectLinesIn((await readIfThere(file)) ?? ''))
     : [];
-  const { lines: asPrimary, key } = primaryRules(parts);
+  // No check should compare rules that shut clients out for a while, or propose them to other members.
+  const isTemporary =
+    isGated || configuration.temporary.refusesClients(standby ? 'standby' : 'primary');
   const changesOnPromotion =
     standby && asPrimary !== null && !isDeepStrictEqual(asPrimary, byRole?.replica.pgHba ?? pgHba);
   return {
     file,
     key,
     changesOnPromotion,
-    rules: changesOnPromotion
-      ? [...rejecting, ...parseRules(asPrimary)]
-      : rules.map(({ netmask, ...rule }) => ({ ...rule, address: cidr(rule.address, netmask) })),
+    rules:
+      asPrimary !== null && (changesOnPromotion || isTemporary)
+        ? [...rejecting, ...parseRules(asPrimary)]
+        : rules.map(({ netmask, ...rule }) => ({ ...rule, address: cidr(rule.address, netmask) })),
     invalidLines: invalid,
     ...(admittedNetworks && {
       networkRules: rejecting.length,

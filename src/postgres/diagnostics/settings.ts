@@ -26,8 +26,8 @@ const LEFT_OUT: readonly RegExp[] = [
   // They have no effect on a primary.
   /^(primary_|recovery_|hot_standby|max_standby_|wal_receiver_)/,
   /^(restore_command|archive_cleanup_command|promote_trigger_file|wal_retrieve_retry_interval)$/,
-  // The daemon sets them by the member's role.
-  /^(synchronous_standby_names|synchronized_standby_slots|sync_replication_slots)$/,
+  // The daemon sets them by the member's role and state.
+  /^(synchronous_standby_names|synchronized_standby_slots|sync_replication_slots|tenure\.noloadbalance)$/,
   // They say where one server is, and what it is called.
   /^(listen_addresses|port|unix_socket_directories|cluster_name|syslog_ident|bonjour_name)$/,
   /^((data|log|stats_temp)_directory|(config|hba|ident|external_pid)_file|log_filename)$/,
@@ -73,9 +73,9 @@ const SQL = `SELECT
   ARRAY(SELECT json_build_object('name', lower(name), 'setting', setting, 'sourceFile', sourcefile)
     FROM pg_file_settings WHERE name IS NOT NULL AND error IS NULL ORDER BY seqno) AS files`;
 
-/** No check should compare or propose a value that applies only while the disk is full. */
-export function unreportedSettings({ configuration }: Parts): string[] {
-  return Object.keys(configuration.temporary.parameters('standby'));
+/** No check should compare or propose a value that applies only for a while, as on a full disk. */
+export function unreportedSettings({ configuration: { temporary } }: Parts): string[] {
+  return Object.keys({ ...temporary.parameters('primary'), ...temporary.parameters('standby') });
 }
 
 export async function readSettings(

@@ -141,6 +141,7 @@ it(
     const refused = await ctlOn(primary, 'switchover', '--candidate', first.name, '--force');
     expect(refused.stdout + refused.stderr).toContain(`${first.name} has damaged data`);
     const report = await doctorOn(primary);
+    expect(report.findings.filter(({ id }) => /differ/.test(id))).toEqual([]);
     expect(report.findings.filter(({ severity }) => severity === 'error')).toMatchObject([
       {
         id: 'data.damaged',

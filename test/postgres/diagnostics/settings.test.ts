@@ -134,3 +134,8 @@ it.each([
   expect(JSON.stringify(reported)).not.toContain(SECRET);
   expect(JSON.stringify(new Mask(false).tree(reported))).not.toContain(credentialHash);
 });
+
+it('does not compare the mark of a standby that takes no reads', () => {
+  const files = [{ name: 'tenure.noloadbalance', setting: 'on', sourceFile: CONF }];
+  expect(differences({}, { files })).toEqual([]);
+});
