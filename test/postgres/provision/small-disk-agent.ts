@@ -2,7 +2,7 @@
  * A daemon whose disk is too small. small-disk.real.test.ts runs it in its own mount namespace, where it can
  * create small disks. Prints one JSON object.
  */
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import {
   closeSync,
   existsSync,
@@ -166,7 +166,11 @@ async function story(): Promise<unknown> {
   const started = await startWithoutRoom(one);
   await startAndStream(one);
   await stop(one);
-  execFileSync('umount', [disk]);
+  // The daemon closes its files on that disk when it has seen the server stopped.
+  await waitFor('an unused disk', 60_000, async () => {
+    await look(one);
+    return spawnSync('umount', [disk]).status === 0;
+  });
 
   // The data directory is the mount point itself, as in a container.
   execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=44m,mode=0700', 'tmpfs', disk]);
