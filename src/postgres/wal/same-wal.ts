@@ -12,7 +12,7 @@ import { type Parts, readControl } from '../parts.ts';
 import { LoginPending, type UpstreamQueryOptions } from '../postgres.ts';
 import { readHistory } from './history.ts';
 import { isNewCopy } from './wal-end.ts';
-import { beforeHeader, isPageAt, segmentName, WAL_PAGE } from './wal-math.ts';
+import { beforeHeader, isPageAt, PAGE_HEADER, segmentName, WAL_PAGE } from './wal-math.ts';
 
 /** Bytes compared before the LSN: more than two servers could write identically by chance. */
 const COMPARED_BYTES = 65_536;
@@ -72,11 +72,12 @@ async function compare(
   );
   // pg_rewind copies WAL before the data. Until the data is consistent, the remaining WAL comes from the leader.
   if (backupStartLsn > 0 || (await isNewCopy(places))) return null;
-  const end = beforeHeader(Math.min(lsn, shared));
-  const from = beginning(end, size);
   const history = timeline === 1 ? [] : (await readHistory(places.wal, timeline)).entries;
-  const pieces = piecesOf(from, end, size);
-  const ours = await localWal(places.wal, pieces, lineage(timeline, history));
+  const read: ReadWal = (begin, until) =>
+    localWal(places.wal, piecesOf(begin, until, size), lineage(timeline, history));
+  const end = await beforePadding(read, beforeHeader(Math.min(lsn, shared)), size);
+  const from = beginning(end, size);
+  const ours = await read(from, end);
   if (ours === null) return null;
   // The upstream never sent WAL that it has not flushed, so only a server that accepted writes can have more.
   const there = piecesOf(from, Math.min(end, facts.lsn), size);
@@ -84,6 +85,22 @@ async function compare(
   const query = walQuery(there, lineage(facts.timeline, facts.history));
   const theirs = await upstreams.select(upstream, query, timeoutMs, {});
   return theirs === null ? null : sameBytes(ours, Buffer.from(theirs, 'base64'), from);
+}
+
+/** Null: a segment is missing. */
+type ReadWal = (begin: number, end: number) => Promise<Buffer | null>;
+
+/** A segment that was switched early ends in pages of zeros, which are the same on any two servers. */
+async function beforePadding(read: ReadWal, end: number, segmentSize: number): Promise<number> {
+  if (end === 0 || end % segmentSize !== 0) return end;
+  let [used, unused] = [end - segmentSize, end];
+  while (unused - used > WAL_PAGE) {
+    const page = used + (unused - used) / 2;
+    const isEmpty = (await read(page, page + PAGE_HEADER))?.every((byte) => byte === 0);
+    if (isEmpty) unused = page;
+    else used = page;
+  }
+  return unused;
 }
 
 /** The page-aligned LSN at which the comparison begins. */

@@ -79,6 +79,25 @@ test("a standby has its leader's WAL until it is started as a primary", async ()
   expect(await sameWal(b, a)).toBe(false);
 });
 
+test('WAL that ends with a segment switch is compared before its padding', async () => {
+  const a = await primary(lab, 'switching');
+  const b = await standby(lab, 'switched', a);
+  const write = async (node: Node, text: string): Promise<void> => {
+    await lab.ask(node, `SELECT pg_logical_emit_message(true, '${text}', repeat('x', 200000))`);
+    await lab.ask(node, 'SELECT pg_switch_wal()');
+  };
+  await write(a, 'shared');
+  await caughtUp(b, a);
+  await stop(b, 'fast');
+  expect(await sameWal(b, a)).toBe(true);
+
+  await startByHand(b);
+  await write(b, 'b');
+  await stop(b, 'immediate');
+  await write(a, 'a');
+  expect(await sameWal(b, a)).toBe(false);
+});
+
 test('a server that wrote where its leader has written nothing yet has other WAL', async () => {
   const a = await primary(lab, 'c');
   const b = await standby(lab, 'd', a);
