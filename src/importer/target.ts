@@ -5,6 +5,7 @@
 
 import { hash } from 'node:crypto';
 import { escapeIdentifier, escapeLiteral } from 'pg';
+import { pollUntil } from '../base/wait.ts';
 import { hostPort } from '../core/model/address.ts';
 import type { Credentials } from '../postgres/options.ts';
 import { LOOKUP_SCHEMAS } from '../postgres/sql/pooler-lookup.ts';
@@ -14,6 +15,9 @@ import { emptyTables, lockAgainstWrites, requireFillable } from './filling.ts';
 import type { Job } from './job.ts';
 import { firingTriggers, setTriggers, type Trigger } from './triggers.ts';
 import { guardFilled, removeGuard } from './write-guard.ts';
+
+/** The session of an import that has just exited keeps its lock until its server process has ended. */
+const LOCK_WAIT = { limitMs: 2000 };
 
 interface Marker {
   /** The import created the database. */
@@ -102,7 +106,7 @@ export class Target {
     const systemId = await admin.value('SELECT system_identifier FROM pg_control_system()');
     const target = new Target(job, admin, database, systemId);
     const lock = 'SELECT WHERE pg_try_advisory_lock(hashtextextended($1, 0))';
-    if (!(await admin.exists(lock, [target.importName])))
+    if (!(await pollUntil(job.clock, LOCK_WAIT, () => admin.exists(lock, [target.importName]))))
       throw new Error(`another import into database ${target.#quoted} is running`);
     return target;
   }
