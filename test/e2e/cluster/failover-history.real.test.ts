@@ -148,14 +148,12 @@ it("bounds a dead primary's loss, and makes it exact when the node returns", asy
 });
 
 it('repairs an invalid key', async () => {
-  const before = (await cluster.etcd.get(KEY))?.value;
-  expect(before).toContain('lease expiry');
+  const stored = async () => JSON.parse((await cluster.etcd.get(KEY))?.value ?? '');
+  const before = await stored();
+  expect(JSON.stringify(before)).toContain('lease expiry');
   await cluster.etcd.put(KEY, 'rubbish');
-  await waitFor(
-    'the repair',
-    DEADLINE_MS,
-    async () => (await cluster.etcd.get(KEY))?.value === before,
-  );
+  // The former primary may have added its count of the discarded commits meanwhile.
+  await expect.poll(stored, { timeout: DEADLINE_MS }).toMatchObject(before);
 });
 
 it('shows the same on every daemon after all were restarted without etcd', async () => {
