@@ -4,7 +4,7 @@
  * A table that has lost its end gives no error: a query just returns fewer rows, and a primary refills the lost pages on
  * every standby. The weekly scan is too late for that. VACUUM and DROP shorten files too, so each one is only a hint.
  */
-import { open, rename, rm } from 'node:fs/promises';
+import { open, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { exists } from '../../base/files.ts';
 import type { Place } from '../../core/model/damage.ts';
@@ -65,6 +65,8 @@ async function isAnyShort(before: string, after: string): Promise<boolean> {
 async function list(parts: Needed, suffix: string, signal: AbortSignal): Promise<string> {
   const { places, clock } = parts;
   const listing = `${storedListing(parts)}.${suffix}`;
+  // find would create it with the mode that the umask allows.
+  await writeFile(listing, '', { mode: 0o600 });
   const args = ['-L', ...FOLDERS, ...MAIN_FORKS, '-fprintf', listing, String.raw`%p %s\n`];
   const listed = await run({ file: 'find', args, cwd: places.dataDir, clock, signal });
   // A running server may remove a file meanwhile.
