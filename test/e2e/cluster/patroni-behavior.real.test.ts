@@ -22,6 +22,8 @@ beforeAll(async () => {
       loop_wait: 5,
       synchronous_mode: true,
       maximum_lag_on_syncnode: 1_000_000,
+      // As with Patroni, a replica passes its check although no leader tells how far behind it is.
+      tenure: { maximum_lag_on_reads: 0 },
       postgresql: {
         parameters: { ...archive.parameters, synchronous_commit: 'remote_apply' },
         recovery_conf: { restore_command: `cp ${archive.folder}/%f %p` },
