@@ -139,7 +139,11 @@ it("bounds a dead primary's loss, and makes it exact when the node returns", asy
 
   await second.start();
   const exact = await guarantee('no recovery', () =>
-    shownBy(first, 'the exact loss', ({ failovers: [last] }) => last?.bytesLostExact && last),
+    shownBy(
+      first,
+      'the exact loss',
+      ({ failovers: [last] }) => last?.bytesLostExact && last.loss?.state === 'commits' && last,
+    ),
   );
   expect(exact.bytesLost).toBeGreaterThanOrEqual(written - received);
   // The background writer may have added a record before the kill.
@@ -152,8 +156,7 @@ it('repairs an invalid key', async () => {
   const before = await stored();
   expect(JSON.stringify(before)).toContain('lease expiry');
   await cluster.etcd.put(KEY, 'rubbish');
-  // The former primary may have added its count of the discarded commits meanwhile.
-  await expect.poll(stored, { timeout: DEADLINE_MS }).toMatchObject(before);
+  await expect.poll(stored, { timeout: DEADLINE_MS }).toEqual(before);
 });
 
 it('shows the same on every daemon after all were restarted without etcd', async () => {
