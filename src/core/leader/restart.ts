@@ -100,8 +100,10 @@ function isAheadOfAll(situation: Situation): boolean {
 
 /** The start of a standby without an upstream. A former primary that may lack WAL admits no client. */
 export function startWithoutUpstream(situation: Situation): Job {
-  const { control } = situation.observation.postgres;
-  const wasPrimary = control.known && PRIMARY_STATES.includes(control.value.state);
+  const { control, dataDirectory } = situation.observation.postgres;
+  // A backup that has just been restored has the pg_control of the primary that it was taken from.
+  const isCopy = dataDirectory.kind === 'cluster' && dataDirectory.unused === true;
+  const wasPrimary = !isCopy && control.known && PRIMARY_STATES.includes(control.value.state);
   const door = wasPrimary && mayLackWal(situation) && { door: true as const };
   return { kind: 'start', as: 'standby', upstream: null, ...door };
 }
