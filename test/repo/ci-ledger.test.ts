@@ -37,7 +37,9 @@ it('keeps what had ended when it is killed, lets the running job clean up, and c
   define({ first: {}, second: {} });
   const cleansUp =
     "trap 'until [ -e out/killed ]; do sleep 0.05; done; echo stopping; touch out/clean; exit' TERM";
-  does('second', `${cleansUp}; sleep 600 & echo $! > out/pid.new; mv out/pid.new out/pid; wait`);
+  // The sleeper reports its own pid, because a signal is lost that reaches it while it still has the shell's trap.
+  const sleeps = "sh -c 'echo $$ > out/pid.new; mv out/pid.new out/pid; exec sleep 600'";
+  does('second', `${cleansUp}; ${sleeps} & wait`);
   const run = ledger();
   await expect.poll(() => existsSync(scratch.path('out/pid')), PATIENTLY).toBe(true);
   run.kill('SIGKILL');
