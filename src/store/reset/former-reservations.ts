@@ -61,13 +61,17 @@ export class FormerReservations {
   }
 }
 
-/** Writes the reservations back to etcd. False if the key has changed. */
+/**
+ * Writes the reservations back to etcd. Like the elections that made them, this deletes `tenure/handover`, whose
+ * candidate could otherwise be promoted by a request that has been carried out long ago.
+ * @returns false if the key has changed
+ */
 export async function restoreReservations(
   calls: Calls,
   { claims, modRevision }: TimelineReservations,
 ): Promise<boolean> {
-  const { timeline } = calls.keys;
+  const { timeline, handover } = calls.keys;
   const compare = [{ key: timeline, modRevision }];
-  const put = { put: timeline, value: encodeReservations(claims) };
-  return (await calls.transact(compare, [put], [], calls.budget())).succeeded;
+  const effects = [{ put: timeline, value: encodeReservations(claims) }, { delete: handover }];
+  return (await calls.transact(compare, effects, [], calls.budget())).succeeded;
 }
