@@ -47,11 +47,10 @@ export class Grace {
       if (!this.#hasEnded || this.#searches === MOST_SEARCHES) return true;
     }
     this.#searches++;
-    [this.#isSearching, this.#since, this.#mostRoom] = [true, now, roomBytes];
+    // A session keeps writing during the search, until it is ended or fails, so only later measurements count.
+    [this.#isSearching, this.#since, this.#mostRoom] = [true, now, Number.NEGATIVE_INFINITY];
     void this.#endSessions().then((hasEnded) => {
       [this.#isSearching, this.#hasEnded, this.#since] = [false, hasEnded, this.#clock.now()];
-      // An ended session kept writing during the search.
-      if (hasEnded) this.#mostRoom = Number.NEGATIVE_INFINITY;
     });
     return false;
   }

@@ -27,8 +27,14 @@ const somebody = () => Promise.resolve(true);
 const never = () => new Promise<boolean>(() => undefined);
 
 it.each([
-  ['the disk keeps filling, and no session explains it', (ms: number) => -ms, nobody, [100, 1]],
-  ['other files have filled it', () => -40, nobody, [5000, 1]],
+  ['the disk keeps filling, and no session explains it', (ms: number) => -ms, nobody, [200, 1]],
+  ['other files have filled it', () => -40, nobody, [5100, 1]],
+  [
+    'a query takes the last bytes and fails during the search',
+    (ms: number) => (ms === 0 ? -10 : Math.max(ms, 3000) - 3040),
+    nobody,
+    [null, 1],
+  ],
   [
     'a failed query frees its space after 3 s',
     (ms: number) => Math.max(ms, 3000),
