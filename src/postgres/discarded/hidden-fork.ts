@@ -1,6 +1,7 @@
 /** Finds where a second primary began to write on the source's own timeline, which no history shows (rule S6). */
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
+import { firstPassing } from '../../base/binary-search.ts';
 import { unlessMissing } from '../../base/files.ts';
 import type { Source } from '../exec/tool-progress.ts';
 import type { Parts } from '../parts.ts';
@@ -48,19 +49,14 @@ export async function findHiddenFork(
   return { forkLsn: first - RECORD_HEADER, isExact };
 }
 
-/** A binary search. `isExact`: the position before the result is known to be the same. */
+/** `isExact`: the position before the result is known to be the same. */
 async function firstDifferent(
   low: number,
   high: number,
   isSame: IsSame,
 ): Promise<{ readonly first: number; readonly isExact: boolean }> {
-  let [same, first] = [low, high];
-  while (first - same > 1) {
-    const middle = Math.floor((same + first) / 2);
-    if ((await isSame(middle)) === false) first = middle;
-    else same = middle;
-  }
-  return { first, isExact: (await isSame(same)) === true };
+  const first = await firstPassing(low, high, async (one) => (await isSame(one)) === false);
+  return { first, isExact: (await isSame(Math.max(low, first - 1))) === true };
 }
 
 /** Undefined: the segment is missing. */

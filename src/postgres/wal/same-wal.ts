@@ -4,6 +4,7 @@
  */
 import { open, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
+import { firstPassing } from '../../base/binary-search.ts';
 import { messageOf } from '../../base/errors.ts';
 import { type HistoryEntry, sharedUntil } from '../../core/model/history.ts';
 import type { Upstream, UpstreamFacts } from '../../core/model/model.ts';
@@ -93,14 +94,11 @@ type ReadWal = (begin: number, end: number) => Promise<Buffer | null>;
 /** A segment that was switched early ends in pages of zeros, which are the same on any two servers. */
 async function beforePadding(read: ReadWal, end: number, segmentSize: number): Promise<number> {
   if (end === 0 || end % segmentSize !== 0) return end;
-  let [used, unused] = [end - segmentSize, end];
-  while (unused - used > WAL_PAGE) {
-    const page = used + (unused - used) / 2;
-    const isEmpty = (await read(page, page + PAGE_HEADER))?.every((byte) => byte === 0);
-    if (isEmpty) unused = page;
-    else used = page;
-  }
-  return unused;
+  const isEmpty = async (page: number): Promise<boolean> => {
+    const header = await read(page * WAL_PAGE, page * WAL_PAGE + PAGE_HEADER);
+    return header?.every((byte) => byte === 0) === true;
+  };
+  return WAL_PAGE * (await firstPassing((end - segmentSize) / WAL_PAGE, end / WAL_PAGE, isEmpty));
 }
 
 /** The page-aligned LSN at which the comparison begins. */

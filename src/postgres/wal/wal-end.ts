@@ -7,6 +7,7 @@
 import { access, open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { succeeds } from '../../base/attempt.ts';
+import { firstPassing } from '../../base/binary-search.ts';
 import type { Clock } from '../../base/clock.ts';
 import { exists } from '../../base/files.ts';
 import { formatLsn, parseLsn } from '../../core/model/lsn.ts';
@@ -152,15 +153,12 @@ async function lastWritten(
   until: number,
 ): Promise<number> {
   const size = search.control.walSegmentSize;
-  // Binary search between the last segment known to be written and the first known to be empty.
-  let written = Math.floor(start / size);
-  let empty = Math.ceil(until / size);
-  while (empty - written > 1) {
-    const middle = Math.floor((written + empty) / 2);
-    if (await isWritten(search, timeline, middle * size)) written = middle;
-    else empty = middle;
-  }
-  return Math.max(start, written * size);
+  const empty = await firstPassing(
+    Math.floor(start / size),
+    Math.ceil(until / size),
+    async (segment) => !(await isWritten(search, timeline, segment * size)),
+  );
+  return Math.max(start, (empty - 1) * size);
 }
 
 /** Checks the segment's first page. In a timeline's first segment, that page belongs to the parent timeline. */
