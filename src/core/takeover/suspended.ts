@@ -6,7 +6,8 @@ import type { Decision, Observation } from '../model/model.ts';
 import { decision, type Situation } from '../situation.ts';
 
 const SOON_MS = 100;
-const AWAITS_VOTES = 'it has told its standbys that it is starved, and they may take over';
+const AWAITS_VOTES =
+  'it has told its standbys that it gets too little processor time, and they may take over';
 /** Standbys that reach the leader again withdraw their votes at once. Others get this long to replace it. */
 export const VOTES_MS = 5000;
 

@@ -70,6 +70,14 @@ describe('a stopped primary with unverified WAL', () => {
     ]);
   });
 
+  it('admits clients if it is a restored backup, which has the pg_control of its primary', () => {
+    const dataDirectory = { kind: 'cluster', majorVersion: 17, unused: true } as const;
+    const { steps } = decide(unverified(given.stopped('in production', { dataDirectory }), {}));
+    expect(steps).toEqual([
+      { do: 'startJob', job: { kind: 'start', as: 'standby', upstream: null } },
+    ]);
+  });
+
   it.each([
     [
       'it crashed, and no member has more',
