@@ -20,9 +20,12 @@ import { SETTINGS_MIGRATIONS } from '../../src/machines/migrations/settings.ts';
 import { writeLocalSecrets } from '../../src/machines/secrets/files.ts';
 import { editYaml, readDocument, readMachine } from '../../src/machines/settings.ts';
 import { ensureServerCertificate } from '../../src/machines/tls/server-certificate.ts';
-import { edit, editAsOperator, install, WITH_MACHINES } from './fixtures.ts';
+import { edit, editAsOperator, install, storedText, WITH_MACHINES } from './fixtures.ts';
 
-const [OLDEST = '', NEWEST = ''] = [WITH_MACHINES[0], WITH_MACHINES.at(-1)];
+const isOutdated = (release: string): boolean =>
+  dueRules(storedText(release, 'etc/tenure/haproxy.cfg')).length > 0;
+const OUTDATED = WITH_MACHINES.filter(isOutdated);
+const [OLDEST = '', NEWEST = ''] = [OUTDATED[0], OUTDATED.at(-1)];
 const NUMBERS = [...dueRules(''), ...SETTINGS_MIGRATIONS].map(({ number }) => number);
 const read = (file: string): string => readFileSync(file, 'utf8');
 
@@ -56,7 +59,7 @@ it('gives each migration a number of its own, and HAProxy the last of its file',
   expect(dueRules('').at(-1)?.number).toBe(RULES_VERSION);
 });
 
-it.each(WITH_MACHINES)(
+it.each(OUTDATED)(
   "migrates the files of %s once, and keeps the operator's edits",
   async (release) => {
     const { layout, edits, lines, migrate, texts, recorded } = await updated(release);
@@ -83,6 +86,16 @@ it.each(WITH_MACHINES)(
     const [migrated, logged] = [texts(), lines.length];
     await migrate();
     expect([texts(), lines.length]).toEqual([migrated, logged]);
+  },
+);
+
+it.each(WITH_MACHINES.filter((release) => !isOutdated(release)))(
+  'leaves the files of %s as they are',
+  async (release) => {
+    const { migrate, texts } = await updated(release);
+    const before = texts();
+    await migrate();
+    expect(texts()).toEqual(before);
   },
 );
 

@@ -16,6 +16,7 @@ import { readJournal } from '../../src/ctl/machines/setup/backups/journal.ts';
 import { isFinished } from '../../src/ctl/machines/setup/progress.ts';
 import { parseRestriction } from '../../src/daemon/client-networks.ts';
 import { FindingsFile } from '../../src/daemon/health/findings-file.ts';
+import { recordSchema as libraryRecord } from '../../src/daemon/indexes/libraries.ts';
 import { decodeLocalCopy } from '../../src/ha/failovers/codec.ts';
 import { readEtcdFile, readPosition } from '../../src/machines/etcd/data-directory.ts';
 import { type Layout, layoutOf } from '../../src/machines/layout.ts';
@@ -73,6 +74,7 @@ const READERS: Readonly<Record<string, Reader>> = {
   }),
   'client-networks.json': (text) => parseRestriction(text),
   'failovers.json': (text) => decodeLocalCopy(text),
+  'libraries.json': (text) => libraryRecord.parse(JSON.parse(text)),
   'tokens.json': (text) => ({ tokens: decodeTokens(text) }),
   'stanzas.json': (text) => stanzaRecord.array().parse(JSON.parse(text)),
   'findings.json': (_text, _layout, stateDir) => new FindingsFile(stateDir, failOnWarning).load(),
