@@ -36,8 +36,8 @@ export type WalComparison = Pick<
 
 export type WalVerdict =
   | { readonly is: 'sufficient' }
-  /** More members may still answer. */
-  | { readonly is: 'undecided'; readonly why: string }
+  /** More members may still answer. `isEndless`: only such an answer ends the wait. */
+  | { readonly is: 'undecided'; readonly why: string; readonly isEndless?: true }
   /** The wait for the others is over, and this member goes on without them. */
   | { readonly is: 'unconfirmed'; readonly why: string }
   /** `peer` has more WAL. It is absent if only etcd shows that WAL is missing. */
@@ -97,7 +97,8 @@ export function compareWal(given: WalComparison): WalVerdict {
     return { is: 'undecided', why };
   // In strict mode a primary without a standby could acknowledge nothing, so there is no gain in going on.
   const isAlone = reports.every((one) => one === own || !one.isEnd);
-  if (guaranteed && settings.synchronousModeStrict && isAlone) return { is: 'undecided', why };
+  if (guaranteed && settings.synchronousModeStrict && isAlone)
+    return { is: 'undecided', why, isEndless: true };
   return behindPublishedLsn(given, why) ?? { is: 'unconfirmed', why };
 }
 

@@ -17,6 +17,7 @@ import { isWalUnverified, unverifiedMs, walEndObstacle } from '../memory/verifie
 import type { Position } from '../model/history.ts';
 import { formatLsn } from '../model/lsn.ts';
 import type { Decision, Job, Observation } from '../model/model.ts';
+import { namesOf } from '../model/names.ts';
 import { standbyLsn } from '../model/wal-position.ts';
 import { decision, type Rule, runningJob, runsAsStandby, type Situation } from '../situation.ts';
 import { absentSlots } from '../slots/slots.ts';
@@ -186,6 +187,8 @@ function afterComparison(
     case 'sufficient':
       return leading;
     case 'undecided': {
+      const yields = verdict.isEndless && releaseForStoppedMembers(observation);
+      if (yields) return yields;
       const waiting = observation.postgres.doorShut
         ? `rejecting client connections: commits after ${formatLsn(position.lsn)} may be missing here`
         : 'not promoting yet';
@@ -206,4 +209,17 @@ function afterComparison(
       return leading && { ...leading, why, level: 'warning' };
     }
   }
+}
+
+/**
+ * A former primary stays stopped until the leader is promoted, and so never says where its WAL ends. Without a leader
+ * it starts, and the leader race makes the same comparison.
+ */
+function releaseForStoppedMembers(observation: Observation): Decision | null {
+  const stopped = observation.peers.filter(
+    ({ answer, told, toldAt }) => !answer.known && told !== undefined && toldAt === undefined,
+  );
+  if (stopped.length === 0) return null;
+  const why = `releasing the leader key, so that PostgreSQL starts on ${namesOf(stopped).join(', ')} and the members can compare their WAL`;
+  return decision(observation, 'lead.compare-wal', why, resignAsStandby(observation), SOON_MS);
 }

@@ -169,4 +169,19 @@ describe('a leader that runs as a standby with unverified WAL', () => {
   ])('%s: %s', (rule, _when, scene) => {
     expect(decide(unverified(given.running(sql), scene)).rule).toBe(rule);
   });
+
+  it.each([
+    ['releases the key after a ttl if the other daemons keep PostgreSQL stopped', LATE, true, true],
+    ['keeps the key for a ttl', 0, true, false],
+    ['keeps the key if no other daemon answers', LATE, false, false],
+  ])('in strict mode, %s', (_what, waitedMs, answers, releases) => {
+    const told = answers && { told: { walEnd: 'unknown' as const } };
+    const peers = ['n2', 'n3'].map((name) => ({ ...given.silent(name), ...told }));
+    const scene = { waitedMs, peers, settings: { synchronousModeStrict: true } };
+    const { why, steps } = decide(unverified(given.running(sql), scene));
+    expect([why.startsWith('releasing the leader key'), steps.length > 0]).toEqual([
+      releases,
+      releases,
+    ]);
+  });
 });
