@@ -12,6 +12,7 @@ import {
 import { userInfo } from 'node:os';
 import { dirname, join } from 'node:path';
 import type { Layout } from '../../src/machines/layout.ts';
+import { dueRules } from '../../src/machines/migrations/haproxy-rules.ts';
 import { run } from '../support/lab/run.ts';
 
 export const SCOPE = 'test-only';
@@ -52,6 +53,11 @@ export function storedText(release: string, path: string, root = '/'): string {
     .replace(PATHS, (found) => join(root, found))
     .replace(/(?<=(username|superuser): )postgres$/gm, userInfo().username);
 }
+
+/** The releases whose `haproxy.cfg` needs a migration. */
+export const OUTDATED = WITH_MACHINES.filter(
+  (one) => dueRules(storedText(one, 'etc/tenure/haproxy.cfg')).length > 0,
+);
 
 export const keysIn = (release: string, root = '/'): StoredKey[] =>
   JSON.parse(storedText(release, KEYS_FILE, root));

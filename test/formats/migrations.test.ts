@@ -20,11 +20,8 @@ import { SETTINGS_MIGRATIONS } from '../../src/machines/migrations/settings.ts';
 import { writeLocalSecrets } from '../../src/machines/secrets/files.ts';
 import { editYaml, readDocument, readMachine } from '../../src/machines/settings.ts';
 import { ensureServerCertificate } from '../../src/machines/tls/server-certificate.ts';
-import { edit, editAsOperator, install, storedText, WITH_MACHINES } from './fixtures.ts';
+import { edit, editAsOperator, install, OUTDATED, WITH_MACHINES } from './fixtures.ts';
 
-const isOutdated = (release: string): boolean =>
-  dueRules(storedText(release, 'etc/tenure/haproxy.cfg')).length > 0;
-const OUTDATED = WITH_MACHINES.filter(isOutdated);
 const [OLDEST = '', NEWEST = ''] = [OUTDATED[0], OUTDATED.at(-1)];
 const NUMBERS = [...dueRules(''), ...SETTINGS_MIGRATIONS].map(({ number }) => number);
 const read = (file: string): string => readFileSync(file, 'utf8');
@@ -89,7 +86,7 @@ it.each(OUTDATED)(
   },
 );
 
-it.each(WITH_MACHINES.filter((release) => !isOutdated(release)))(
+it.each(WITH_MACHINES.filter((release) => !OUTDATED.includes(release)))(
   'leaves the files of %s as they are',
   async (release) => {
     const { migrate, texts } = await updated(release);

@@ -19,6 +19,7 @@ import {
   editAsOperator,
   install,
   keysIn,
+  OUTDATED,
   RELEASES,
   STATE_DIR,
   storedValue,
@@ -147,8 +148,9 @@ it.each(RELEASES)('serves with what %s stored', async (release) => {
 
   const ordersAt = (port: number) => machine.values('TABLE orders', port);
   await expect.poll(() => ordersAt(PORTS.primary), WAIT).toEqual([7]);
-  await expect.poll(() => machine.logs(), WAIT).toContain('updated the rules');
-  expect(await runsPresentRules(layout)).toBe(false);
+  const isOutdated = OUTDATED.includes(release);
+  if (isOutdated) await expect.poll(() => machine.logs(), WAIT).toContain('updated the rules');
+  expect(await runsPresentRules(layout)).toBe(!isOutdated);
   // Only the oldest file has checks without a client certificate.
   expect(await needsReload(layout)).toBe(release === WITH_MACHINES[0]);
   await reloadHaproxy({ layout });
