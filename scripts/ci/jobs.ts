@@ -40,10 +40,10 @@ const SET_UP = 'machines/setup/postgres-version';
 const MOVED: Readonly<Record<string, string>> = {
   'postgres-13': `machines/setup/lifecycle postgres/rewind/rejoin backup/backup upgrade/logical-slots
     importer/logical/rollback ctl/maintenance/upgrade/upgrade`,
-  'postgres-14': `machines/setup/options postgres/rewind/rewind-standby machines/setup/restore-from
-    e2e/cluster/logical-slots ctl/maintenance/upgrade/layout`,
+  'postgres-14': `machines/setup/options postgres/rewind/rewind-standby e2e/cluster/logical-slots
+    ctl/maintenance/upgrade/layout`,
   'postgres-16': `machines/setup/backups backup/verify e2e/cluster/slot-consumers
-    ctl/maintenance/upgrade-backups`,
+    ctl/maintenance/upgrade-backups machines/setup/restore-from`,
   'unstable-19': 'machines/full-disk e2e/cluster/failover-slots',
 };
 /** Files that run on other versions besides. */
