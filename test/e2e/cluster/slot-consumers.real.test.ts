@@ -28,11 +28,13 @@ async function post(node: Node, path: string, body: object): Promise<void> {
 }
 
 async function synchronize(node: Node, value: 'on' | 'off'): Promise<void> {
-  node.configure({ postgresql: { parameters: { sync_replication_slots: value } } });
+  // The setting is also off while there is no slot, so only a second one shows that the daemon has read the file.
+  const parameters = { sync_replication_slots: value, 'test.reloaded': value };
+  node.configure({ postgresql: { parameters } });
   await post(node, '/reload', {});
-  await expect
-    .poll(() => node.query('SHOW sync_replication_slots'), POLL)
-    .toEqual([{ sync_replication_slots: value }]);
+  const both = `SELECT current_setting('sync_replication_slots') AS setting,
+    current_setting('test.reloaded', true) AS reloaded`;
+  await expect.poll(() => node.query(both), POLL).toEqual([{ setting: value, reloaded: value }]);
 }
 
 /** If PostgreSQL's own copy stays temporary, the standby restarts after a minute. */
