@@ -43,7 +43,7 @@ const MOVED: Readonly<Record<string, string>> = {
   'postgres-14': `machines/setup/options postgres/rewind/rewind-standby e2e/cluster/logical-slots
     ctl/maintenance/upgrade/layout`,
   'postgres-16': `machines/setup/backups backup/verify e2e/cluster/slot-consumers
-    ctl/maintenance/upgrade-backups machines/setup/restore-from`,
+    ctl/maintenance/upgrade-backups`,
   'unstable-19': 'machines/full-disk e2e/cluster/failover-slots',
 };
 /** Files that run on other versions besides. */
