@@ -347,7 +347,11 @@ export class JobStarter {
           systemIdentifier: observation.postgres.sql.known
             ? observation.postgres.sql.value.systemIdentifier
             : '',
-          kept: (onDisk) => slotsAtShutdown(observation, onDisk),
+          // The HA loop goes on writing `/status` during the job, and the release must not undo that.
+          kept: (onDisk) => {
+            const latest = { known: true, value: lastView() ?? cluster } as const;
+            return slotsAtShutdown({ ...observation, cluster: latest }, onDisk);
+          },
           log,
         },
         progress,
