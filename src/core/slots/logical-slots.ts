@@ -82,13 +82,16 @@ export function leftoverCopies({ observation, cluster }: Situation, sql: SqlFact
   if (!keepsConsumerSlots || !sql.inRecovery || !optime) return [];
   const { primary, otherSlots = [], lost = [] } = cluster.status.logical ?? {};
   // A former primary also has slots that no standby has copied. It keeps them for as long as `/status` lists them.
-  const uncopied = primary === observation.name ? [...otherSlots, ...lost] : lost;
-  const isCopy = ({ name, mark, listed, confirmedLsn }: SlotFacts): boolean => {
+  const own = primary === observation.name ? otherSlots : [];
+  const uncopied = [...own, ...lost];
+  const isCopy = ({ name, mark, listed, confirmedLsn, lost: isInvalid }: SlotFacts): boolean => {
     // This `/status` may be older than the slot, as after a recovery of etcd.
     if ((confirmedLsn ?? 0) > optime) return false;
     // The operator may have moved the entry to `ignore_slots`. Only the worker knows enough about the slot to match
     // that.
     if (mark === 'original') return ignoreSlots.length === 0;
+    // A promoted copy keeps its mark if PostgreSQL invalidates it. Dropping it would end the report of that loss.
+    if (isInvalid && own.includes(name)) return false;
     return mark !== undefined || (listed === true && !uncopied.includes(name));
   };
   return sql.slots
