@@ -45,6 +45,8 @@ export class EtcdMonitor {
   }
 
   async compareIfDue(cluster: Cluster): Promise<void> {
+    // A member is not compared yet if it gave no answer, or has joined since the last comparison.
+    if (this.#samples.length < this.memberCount) this.#due = true;
     const pauseMs = this.#due ? COMPARE_MS : QUIET_MS;
     if (this.#suspects.length === 0 && clock.now() - this.#comparedAt < pauseMs) return;
     this.#comparedAt = clock.now();
@@ -78,8 +80,7 @@ export class EtcdMonitor {
     const samples = await sampleMembers(cluster, [address, ...peers, ...this.introduced]);
     const different = differing(samples);
     const serving = samples.filter((one) => one.learner || one.laterRevision !== null);
-    if (different.length > 0 || serving.length < Math.max(samples.length, this.memberCount))
-      this.#due = true;
+    if (different.length > 0 || serving.length < samples.length) this.#due = true;
     this.#samples = samples;
     this.compared = samples.map((one) => ({
       address: one.address,

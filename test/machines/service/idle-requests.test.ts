@@ -64,6 +64,18 @@ it.each([
   expect(await comparisonsAfter(30_000)).toBe(2);
 });
 
+it('compares the members again when one has joined since the last comparison', async () => {
+  const sample = { id: 'a', address: 'a', revision: 1, laterRevision: 1, voters: [], digests: {} };
+  vi.mocked(sampleMembers).mockResolvedValue([sample] as never);
+  const cluster = { machine, etcd: { latestDigest: async () => 'same' }, etcdUrl: String };
+  const monitor = new EtcdMonitor(() => undefined);
+  await monitor.compareIfDue(cluster as unknown as Cluster);
+  monitor.memberCount = 2;
+  vi.advanceTimersByTime(5000);
+  await monitor.compareIfDue(cluster as unknown as Cluster);
+  expect(sampleMembers).toHaveBeenCalledTimes(2);
+});
+
 it('reads the pools every other second, and every second while they have clients', async () => {
   const pool = { database: 'shop', user: 'web', cl_active: '0', cl_waiting: '0' };
   const servers = { sv_active: '0', sv_idle: '0', sv_used: '0', sv_tested: '0', sv_login: '0' };
