@@ -169,9 +169,9 @@ export const agentVariants: readonly Variant[] = [
   {
     name: 'starts-broken',
     what: 'what a clone or rewind left in pieces is started (S7)',
-    within: 1500,
+    within: 300,
     slow: true,
-    kinds: ['node crash', 'isolate', 'daemon crash', 'kill postmaster', 'disk lost'],
+    kinds: ['disk lost', 'source falls', 'isolate'],
     edits: [
       {
         find: "if (otherLeader === null || postmaster.kind !== 'none' || interrupted !== null) return null;\n  if (!control.known || !standbySignal || observation.memory.failures.length > 0) return null;",
