@@ -61,20 +61,6 @@ export const foundVariants: readonly Variant[] = [
     ],
   },
   {
-    name: 'found-second-promise',
-    what: 'a member agrees with a second leader while the first relies on its promise (failsafe mode)',
-    within: 2000,
-    slow: true,
-    kinds: ['isolate', 'store outage', 'cut off store'],
-    modes: { failsafe: true },
-    edits: [
-      {
-        find: 'const promised = leader === null ? this.standing : null;',
-        replace: "const promised = leader === '' ? this.standing : null;",
-      },
-    ],
-  },
-  {
     name: 'found-deleted-at-election',
     what: 'nobody learns who won a leader key that is deleted between two looks (S1)',
     within: 50,

@@ -317,6 +317,15 @@ export const mutants: readonly Mutant[] = [
     replace: 'return RETRY_MS;',
   },
   {
+    id: 'S1',
+    fault: 'a member agrees with a second leader while the first relies on its promise',
+    rule: 'failsafe mode: a promise binds until etcd shows a newer leader',
+    test: 'test/ha/failsafe/agree.test.ts',
+    name: 'a member that receives a failsafe request',
+    find: 'const promised = leader === null ? this.standing : null;',
+    replace: "const promised = leader === '' ? this.standing : null;",
+  },
+  {
     id: 'D68',
     fault: 'the result of an earlier CHECKPOINT is taken for this one',
     rule: 'hand-over: waits for the checkpoint that it asked for itself',
