@@ -1,11 +1,13 @@
 /** The reserve and unarchived WAL on a real small file system. */
-import { readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { randomBytes } from 'node:crypto';
+import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, it, vi } from 'vitest';
 import { RealClock } from '../../src/base/clock.ts';
 import { Spool } from '../../src/postgres/archive/spool.ts';
 import { marked } from '../../src/postgres/archive/wal-files.ts';
 import { Reserve } from '../../src/postgres/reserve/reserve.ts';
+import { spaceHolders } from '../../src/postgres/space/holders.ts';
 import { canMount, smallDisks } from '../machines/small-disks.ts';
 import { Lab as Processes } from '../support/lab/index.ts';
 import { needs } from '../support/needs.ts';
@@ -50,6 +52,18 @@ it(
     expect(await adjust(false, 0)).toEqual([-1, 512]);
   },
 );
+
+it('counts the unarchived WAL in pg_wal and in the state directory as one holder of space', async () => {
+  const { dataDir, postgres } = await primary(lab, 'holders');
+  const spool = join(postgres.parts.places.stateDir, 'archive');
+  mkdirSync(spool, { recursive: true });
+  writeFileSync(join(spool, '000000010000000000000007'), randomBytes(MB));
+  for (const segment of ['000000010000000000000008', '000000010000000000000009'])
+    writeFileSync(join(dataDir, 'pg_wal/archive_status', `${segment}.ready`), '');
+  const holders = await spaceHolders(postgres.parts, { mount: dataDir, usedBytes: 0 });
+  const unarchived = holders.filter(({ kind }) => kind === 'unarchived');
+  expect(unarchived.map(({ bytes }) => Math.floor(bytes / MB))).toEqual([33]);
+});
 
 it('a former primary without room keeps its unarchived WAL through restartpoints', {
   timeout: 120_000,

@@ -43,10 +43,13 @@ export async function spaceHolders(
   const databases = sizes.filter(({ kind }) => kind === 'tables');
   const wal = sizes.find(({ kind }) => kind === 'wal');
   const tables = parts.session.connected ? await largestTables(parts, databases) : [];
+  const all = [...sizes, ...(wal ? await walHolders(parts, wal) : [])];
+  // Unarchived WAL waits in pg_wal and in the state directory, for the same reason.
+  const unarchived = all.filter(({ kind }) => kind === 'unarchived');
   return largestFirst<SpaceHolder>([
-    ...sizes.filter(({ kind }) => kind !== 'tables'),
+    ...all.filter(({ kind }) => kind !== 'tables' && kind !== 'unarchived'),
     { kind: 'tables', name: parts.places.dataDir, bytes: totalBytes(databases), tables },
-    ...(wal ? await walHolders(parts, wal) : []),
+    { kind: 'unarchived', name: parts.places.wal, bytes: totalBytes(unarchived) },
   ])
     .filter(({ bytes }) => bytes > 0)
     .slice(0, MOST_HOLDERS);
