@@ -43,6 +43,21 @@ it('without etcd, only a standby that does not stream reports an outage, every 1
   ]);
 });
 
+it('in a pause, WAL from a standby shows a primary only if that standby streams too', () => {
+  const streamingFrom = (sender: string, replicationState: string | null): string[] => {
+    const members = [given.member('n2'), given.member('n3', { replicationState })];
+    const seen = given.replica({
+      settings: given.settings({ paused: true }),
+      cluster: given.known(given.leaderless({ members })),
+      postgres: given.running(given.standbySql(sender)),
+    });
+    return logged(seen, 0, 60).filter((line) => line.includes('no primary for'));
+  };
+  expect(streamingFrom('n1', null), 'a primary without its daemon').toEqual([]);
+  expect(streamingFrom('n3', 'streaming')).toEqual([]);
+  expect(streamingFrom('n3', null)).toHaveLength(1);
+});
+
 it('a rejoin that keeps waiting becomes a warning', () => {
   const upstream = given.unknown('no pg_hba.conf entry');
   const seen = given.replica({ postgres: given.stopped('shut down'), upstream });

@@ -1,9 +1,10 @@
 /** Whether the cluster has lost its leader or has no primary, and why, as far as this member can tell. */
 
 import { reportedHandover } from '../dcs-reset/overtaken-read.ts';
-import type { ClusterView, Member, Observation, Step } from '../model/model.ts';
+import type { ClusterView, Member, Observation, SqlFacts, Step } from '../model/model.ts';
 import { memberNamed } from '../situation.ts';
 import { describeUnreachable } from '../takeover/rules.ts';
+import { primaryWithoutDaemon } from './live-primary.ts';
 import { requestedFailover } from './requested-candidate.ts';
 
 export interface LeaderLoss {
@@ -57,9 +58,8 @@ export function whyNoPrimary(observation: Observation): string | null {
   const { cluster, postgres, settings, promise } = observation;
   const sql = postgres.sql.known ? postgres.sql.value : null;
   if (servesHere(observation)) return null;
-  const streams = sql?.walReceiver?.status === 'streaming';
   if (!cluster.known) {
-    if (streams || promise !== null) return null;
+    if (sql?.walReceiver?.status === 'streaming' || promise !== null) return null;
     return 'etcd is unreachable, so no leader can be elected, and this member is not connected to a primary';
   }
   const { leader, members, initialize } = cluster.value;
@@ -67,8 +67,14 @@ export function whyNoPrimary(observation: Observation): string | null {
   const exists = initialize.kind === 'initialized' || postgres.dataDirectory.kind === 'cluster';
   if (!exists || initialize.kind === 'bootstrapping') return null;
   // In pause and in failsafe mode a primary runs without the leader key.
-  if (promise !== null || (settings.paused && (streams || members.some(isPrimary)))) return null;
+  if (promise !== null || (settings.paused && hasPrimaryInPause(sql, members))) return null;
   return leaderLoss(observation, cluster.value)?.cause ?? 'no member holds the leader key';
+}
+
+/** WAL from a standby is a sign of a primary only if that standby streams too. */
+function hasPrimaryInPause(sql: SqlFacts | null, members: readonly Member[]): boolean {
+  const disconnected = members.filter(({ replicationState }) => replicationState !== 'streaming');
+  return members.some(isPrimary) || primaryWithoutDaemon(sql, { members: disconnected }) !== null;
 }
 
 /** A primary that refuses the daemon's login still serves others. */
