@@ -1,7 +1,9 @@
 /** What the tests of the guard on a real cluster share: the guard of a node, and when a leader key went. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import type { ProcessIdentity } from '../../../src/base/proc.ts';
+import { CACHE_FILE } from '../../../src/config/dynamic.ts';
 import { findGuards } from '../../../src/fence/guard-start.ts';
 import type { Cluster, Etcd, Node, ProcessId } from '../../support/lab/index.ts';
 import { isAlive, waitFor } from '../../support/lab/index.ts';
@@ -32,6 +34,11 @@ export async function leaseOf(cluster: Cluster, primary: Node, ttl: number): Pro
     seen(`${left} ms, proven ${proven} ms`);
     const inRange = (ms: number): boolean => ms > ttl * 600 && ms <= ttl * 1000;
     return left !== undefined && inRange(left) && inRange(proven);
+  });
+  // The daemon saves its copy of /config last, and the next daemon takes retry_timeout from that copy.
+  const copy = join(primary.dataDir, CACHE_FILE);
+  await waitFor(`ttl ${ttl} in ${CACHE_FILE}`, DEADLINE_MS, () => {
+    return JSON.parse(readFileSync(copy, 'utf8')).ttl === ttl;
   });
 }
 
