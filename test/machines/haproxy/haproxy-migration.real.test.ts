@@ -19,7 +19,7 @@ import { layoutOf } from '../../../src/machines/layout.ts';
 import { migrationsDuty, whyNotUpdated } from '../../../src/machines/migrations/runner.ts';
 import { hasEarlierRules } from '../../../src/machines/service/running.ts';
 import type { Machine } from '../../../src/machines/settings.ts';
-import { ADDRESS, storedText, WITH_MACHINES } from '../../formats/fixtures.ts';
+import { ADDRESS, OUTDATED, storedText } from '../../formats/fixtures.ts';
 import { Authority } from '../../support/lab/certificates.ts';
 import { HAPROXY_PROGRAMS } from '../../support/lab/haproxy.ts';
 import { Lab } from '../../support/lab/index.ts';
@@ -89,7 +89,7 @@ async function createSite(program: string) {
 }
 
 describe.each(HAPROXY_PROGRAMS)('%s', (program) => {
-  it.each(WITH_MACHINES)(
+  it.each(OUTDATED)(
     'the file of %s routes before and after its update, and stays as it is if it conflicts or is invalid',
     async (release) => {
       const { machine, start, expectToFollowThePrimary } = await createSite(program);
