@@ -72,9 +72,10 @@ test('a client that reconnects does not block each further conflict', async () =
   let isPromoted = false;
   const reading = (async () => {
     while (!isPromoted) {
-      const report = await lab.sql(f);
-      report.on('error', () => undefined);
       try {
+        // A login is a transaction too, so the promotion may end it.
+        const report = await lab.sql(f);
+        report.on('error', () => undefined);
         await report.query('BEGIN ISOLATION LEVEL REPEATABLE READ');
         seen.add((await report.query('TABLE t')).rows[0].x);
         while (!isPromoted) await report.query('SELECT pg_sleep(0.05)');
