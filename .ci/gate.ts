@@ -7,9 +7,15 @@ import type { FileResult } from '../test/support/results.ts';
 /** More failed files than this are no coincidence. */
 const MOST_RETRIED = 3;
 
+/**
+ * The tests' clusters have a `ttl` of 5 s. On a slow machine with two cores, three of them stall each other for longer
+ * than that, and their primaries rightly stop.
+ */
+const TWO_AT_ONCE = '--maxWorkers=2';
+
 const filesJob = (name: string, files: readonly string[]): Job => ({
   name,
-  command: `${FILES} ${files.join(' ')}`,
+  command: `${FILES} ${TWO_AT_ONCE} ${files.join(' ')}`,
   files,
   atOnce: 1,
 });
@@ -17,7 +23,12 @@ const filesJob = (name: string, files: readonly string[]): Job => ({
 const PLAN: readonly Job[] = [
   // A dependency with a known vulnerability fails; an unreachable registry does not.
   { name: 'the dependency audit', command: 'node scripts/build/audit.mjs', files: [], atOnce: 1 },
-  { name: 'npm test', command: 'npm test', files: [...UNIT_FILES, ...QUICK_FILES], atOnce: 1 },
+  {
+    name: 'npm test',
+    command: `TENURE_TEST_PART=quick npm test -- ${TWO_AT_ONCE}`,
+    files: [...UNIT_FILES, ...QUICK_FILES],
+    atOnce: 1,
+  },
   filesJob('further real servers', GATE_FILES),
 ];
 

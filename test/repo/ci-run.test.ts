@@ -42,7 +42,11 @@ it('has the same plan for two commits', () => {
     git('commit', '-m', file);
     return run('exit 1', [], '--plan').stdout;
   });
-  const plan = `node scripts/build/audit.mjs\nnpm test\nsh scripts/env/test.sh ${FURTHER}`;
+  const plan = [
+    'node scripts/build/audit.mjs',
+    'TENURE_TEST_PART=quick npm test -- --maxWorkers=2',
+    `sh scripts/env/test.sh --maxWorkers=2 ${FURTHER}`,
+  ].join('\n');
   expect(plans).toEqual([plan, plan]);
 });
 
