@@ -185,6 +185,8 @@ test(
 test('a failover afterwards keeps every acknowledged row', TEST, async () => {
   const primary = await cluster.healthy(DEADLINE_MS);
   await synchronousStandby(primary);
+  // A failure of the previous test leaves the cluster paused, and then it must not fail over.
+  expect(await stored('config')).not.toHaveProperty('pause', true);
   await primary.killEverything();
   const next = await cluster.waitForPrimary({ not: primary.name, deadlineMs: DEADLINE_MS });
   await writer.acknowledges(5, DEADLINE_MS);
