@@ -165,6 +165,11 @@ describe('the last standby', () => {
     expect(done(lost(2000))).toEqual(CONTINUES_ALONE);
   });
 
+  it('is named with the query that blocks its replay', () => {
+    const blocked = pair(reporting('n2', { replay: 'blocked' }));
+    expect(decide(lost(1900, blocked)).why).toContain('n2 (WAL replay is blocked by a query)');
+  });
+
   it('is waited for while it is briefly stopped after a switchover', () => {
     const demoted = pair(given.member('n2', { state: 'stopped', role: 'demoted' }));
     const after = (ms: number) => done(lost(0, { ...demoted, memory: { primarySince: NOW - ms } }));

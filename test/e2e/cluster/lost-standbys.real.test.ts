@@ -133,7 +133,6 @@ it('ends a query that blocks replay only when commits wait for its standby', TES
   await failOver(primary, winner, 'blocked');
   await guarantee('no recovery', () => untilSyncLists(reader));
   await expect(client.query('SELECT')).rejects.toThrow();
-  expect(logOf(winner)).toContain(`${reader.name} (WAL replay is blocked by a query)`);
   expect(logOf(reader)).toContain(`while commits on ${winner.name} wait for this standby`);
 });
 
