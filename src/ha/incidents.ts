@@ -138,9 +138,9 @@ export class Incidents {
     }
     this.#lastStop = stop;
     this.#deadline = lease.deadline;
-    if (!postgres.sql.known) return;
-    this.#killed = false;
-    this.#exit = null;
+    // An answer does not end the fence's stop, because a fast shutdown takes a moment to begin.
+    if (postgres.postmaster.kind === 'none') this.#killed = false;
+    if (postgres.sql.known) this.#exit = null;
   }
 
   #reportSharedCause(observation: Observation): void {

@@ -93,3 +93,22 @@ it('a standby that cannot stream from a leader that accepts connections is not s
     'follow.not-streaming',
   ]);
 });
+
+it("does not blame the fence's shutdown on others, although the server answered once more", () => {
+  const stops: string[] = [];
+  const incidents = new Incidents((_level, text) => stops.push(text));
+  const cycle = (seen: Observation): void => incidents.observed(seen, decide(seen));
+  const shutDown = (): Observation =>
+    given.leader({
+      postgres: given.stopped('shut down'),
+      memory: given.memory({ unplannedStop: { at: given.NOW, kind: 'shutdown' } }),
+    });
+  incidents.hinted('PostgreSQL was fenced: fast stop', 'fenced');
+  // The member has the leader key again, so no deadline shows that the fence has acted.
+  cycle(given.leader());
+  cycle(shutDown());
+  expect(stops).toEqual([]);
+  cycle(given.leader());
+  cycle(shutDown());
+  expect(stops).toEqual(['PostgreSQL was shut down as the primary, and not by Tenure']);
+});
