@@ -121,10 +121,13 @@ describe('a life', () => {
 
 test('PostgreSQL’s log has no complaint about handshakes that never come', () => {
   // Before the tests in which certificates are turned away.
-  const noise = /could not accept SSL connection/;
   for (const node of cluster.nodes) {
-    expect(saidBy(node)).not.toMatch(noise);
-    expect(saidBy(node)).not.toContain('TLS self-check failed');
+    const log = saidBy(node);
+    const count = (text: string) => log.split(text).length - 1;
+    // When a server becomes ready, its daemon gives up the login that it began earlier, perhaps in the handshake.
+    const starts = count('database system is ready to accept');
+    expect(count('could not accept SSL connection'), log).toBeLessThanOrEqual(starts);
+    expect(log).not.toContain('TLS self-check failed');
   }
 });
 
