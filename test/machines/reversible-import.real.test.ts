@@ -152,11 +152,12 @@ it(
     await source.query('CREATE DATABASE gone');
     succeeded(await db3.ctl('import', url('gone'), ...REVERSIBLY));
     await source.stop();
-    const finding = await waitFor('the finding', 120_000, async () =>
-      (await db3.doctor()).findings.find(({ id }) => id === 'slots.idle'),
-    );
+    // The remedy has no command while the primary is too slow to name the slot's database.
+    const command = await waitFor("the finding's command", 120_000, async () => {
+      const { findings } = await db3.doctor();
+      return findings.find(({ id }) => id === 'slots.idle')?.remedy[0]?.command ?? false;
+    });
     const PATH = `${join(CHECKOUT, 'bin')}:${process.env.PATH}`;
-    const command = finding.remedy[0]?.command ?? 'false';
     await execa('sh', ['-c', command], { env: { PATH }, input: 'finish\n' });
     await expect.poll(slots, PATIENTLY).toEqual([]);
   },

@@ -28,22 +28,27 @@ function isProtected(facts: Facts, member: string | null, slot: string): boolean
   return isListed || !isLasting(slot) ? undefined : policy?.keepsConsumerSlots;
 }
 
-/** Whether the slot is a standby's copy of a failover slot, or of a consumer's own slot. */
-export function followsPrimary(facts: Facts, member: string, slot: string): boolean {
-  if (member === leaderOf(facts)) return false;
+/** Whether the slot is a standby's copy of a failover slot, or of a consumer's own slot. Undefined: unknown. */
+export function followsPrimary(facts: Facts, member: string, slot: string): boolean | undefined {
+  const leader = leaderOf(facts);
+  if (member === leader) return false;
   const own = slotsOf(facts, member).find(({ name }) => name === slot);
-  const source = slotsOf(facts, leaderOf(facts)).find(({ name }) => name === slot);
-  return Boolean(
-    own?.synced || source?.failover || (own?.managed && isProtected(facts, member, slot)),
+  const source = slotsOf(facts, leader).find(({ name }) => name === slot);
+  if (own?.synced || source?.failover || (own?.managed && isProtected(facts, member, slot)))
+    return true;
+  const { type } = statusOf(facts, member)?.server?.slots?.find(({ name }) => name === slot) ?? {};
+  const haveAnswered = [member, leader ?? member].every(
+    (name) => diagnosticsOf(facts, name)?.logicalSlots.known,
   );
+  return type === 'logical' && !haveAnswered ? undefined : false;
 }
 
 export function* checkLogicalSlots(facts: Facts): Results {
+  const relevant = facts.members.some(({ name }) =>
+    statusOf(facts, name)?.server?.slots?.some(({ type }) => type === 'logical'),
+  );
   for (const { name, diagnostics } of facts.members) {
     const fact = diagnostics.known ? diagnostics.value.logicalSlots : diagnostics;
-    const relevant = [name, leaderOf(facts) ?? name].some((member) =>
-      statusOf(facts, member)?.server?.slots?.some(({ type }) => type === 'logical'),
-    );
     if (!fact.known && !relevant) continue;
     const found = yield* need(name, fact);
     if (found === null) continue;

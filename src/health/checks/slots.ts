@@ -104,7 +104,8 @@ function* checkSlot(
     ownerOf(facts, name) !== undefined ||
     // The slot of an initial copy is inactive until all rows are copied.
     (isLogicalOnPrimary && !isLasting(name)) ||
-    followsPrimary(facts, member, name) ||
+    // checkLogicalSlots reports the member whose answer is missing.
+    followsPrimary(facts, member, name) !== false ||
     diagnosticsOf(facts, member)?.policy.expectedSlots.includes(name);
   const remedy = releaseSlot(facts, member, name);
   const reported = `${member}: ${UNUSABLE_LOGICAL_SLOT} ${name} is invalidated`;
@@ -152,12 +153,9 @@ export function releaseSlot(facts: Facts, member: string, name: string): Step[] 
         'This slot keeps WAL for the other site. Make that site stream again; the findings about the sites say how. Only tenurectl remove-site gives the slot up.',
       ),
     ];
-  if (followsPrimary(facts, member, name))
-    return [
-      step(
-        `This copy follows the primary's slot. Check its consumer, and PostgreSQL's log on ${member}.`,
-      ),
-    ];
+  const isCopy = followsPrimary(facts, member, name);
+  const advice = `Check its consumer, and PostgreSQL's log on ${member}.`;
+  if (isCopy) return [step(`This copy follows the primary's slot. ${advice}`)];
   const finish = finishImport(facts, member, name);
   if (finish !== null) return [finish];
   if (!isLasting(name)) return releaseInitialCopy(facts, member, name);
@@ -175,5 +173,6 @@ export function releaseSlot(facts: Facts, member: string, name: string): Step[] 
       : `If its consumer will not return, drop the slot on ${member}`,
     psql(facts, member, [`SELECT pg_drop_replication_slot(${literal(name)})`]),
   );
-  return expected ? [remove, drop] : [drop];
+  const doubt = step(`If the primary has a slot ${name} too, this one may be its copy. ${advice}`);
+  return [...(isCopy === undefined ? [doubt] : []), ...(expected ? [remove] : []), drop];
 }

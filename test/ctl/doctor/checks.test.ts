@@ -665,6 +665,12 @@ const TABLE: Record<string, readonly Row[]> = {
 
 const GUIDE = readFileSync(new URL('../../../docs/reference/findings.md', import.meta.url), 'utf8');
 
+/** These findings stay true without the answer that would clear them: a login was rejected, and no record has some WAL. */
+const CLEARED_BY: Record<string, string> = {
+  hba: 'hba.replication-rejected',
+  archive: 'archive.gap',
+};
+
 describe.each(Object.entries(TABLE))('the %s check', (_check, rows) => {
   it.each(rows.map(([name, changes, results, text]) => ({ name, changes, results, text })))(
     '$name',
@@ -683,6 +689,23 @@ describe.each(Object.entries(TABLE))('the %s check', (_check, rows) => {
       for (const { id } of findings) expect(GUIDE).toContain(`\`${id}\``);
     },
   );
+
+  it('finds nothing more if a server leaves one question unanswered', () => {
+    const idsIn = (changes: Changes) =>
+      examine(factsWith(changes)).findings.map(({ id, member }) => `${id} ${member}`);
+    const questions = Object.entries(diagnostics('n1')).filter(([, fact]) => Object(fact).known);
+    const added = rows.flatMap(([name, changes]) => {
+      const before = idsIn(changes);
+      return questions.flatMap(([question]) =>
+        (['n1', 'n2'] as const).flatMap((member) =>
+          idsIn({ ...changes, [member]: { ...changes[member], [question]: UNKNOWN } })
+            .filter((id) => !before.includes(id) && id.split(' ')[0] !== CLEARED_BY[question])
+            .map((id) => `${name}, without ${question} of ${member}: ${id}`),
+        ),
+      );
+    });
+    expect(added).toEqual([]);
+  });
 });
 
 it('passes nothing when nothing answers', () => {

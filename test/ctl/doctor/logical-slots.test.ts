@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { examine } from '../../../src/health/examine.ts';
 import type { LogicalSlotFacts } from '../../../src/protocol/diagnostics.ts';
 import { SLOT_WAS_LOST } from '../../../src/protocol/problem-texts.ts';
-import { factsWith, known } from './facts.ts';
+import { factsWith, known, UNKNOWN } from './facts.ts';
 
 type Slot = Partial<LogicalSlotFacts['slots'][number]>;
 
@@ -78,6 +78,30 @@ it.each<[Slot, boolean, string[]]>([
     const policy = { logicalSlots: [], keepsConsumerSlots };
     const findings = findingsWith({ managed: false, ...slot }, [], policy);
     expect(findings.map(({ id }) => id)).toEqual(ids);
+  },
+);
+
+it.each(['n1', 'n2'])(
+  "does not take a standby's copy for a forgotten slot if %s is slow",
+  (slow) => {
+    const reportWith = (retainedBytes: number) => {
+      const slots = [
+        { name: 'cdc', type: 'logical' as const, active: false, retainedBytes, lost: false },
+      ];
+      return examine(
+        factsWith({ [slow]: { logicalSlots: UNKNOWN }, standby: { server: { slots } } }),
+      );
+    };
+    expect(reportWith(1024)).toMatchObject({
+      findings: [],
+      unchecked: [{ member: slow, checks: ['slots'] }],
+    });
+    expect(reportWith(2 ** 31).findings).toMatchObject([
+      {
+        id: 'slots.idle',
+        remedy: [{ text: expect.stringContaining('If the primary has a slot cdc too') }, {}],
+      },
+    ]);
   },
 );
 
