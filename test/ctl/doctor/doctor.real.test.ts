@@ -468,9 +468,13 @@ it(
     await finds(down, false);
 
     await cluster.etcd.members[0]?.kill();
-    const { stdout, exitCode } = await ctl('doctor');
+    // The finding is etcd.unreachable only until the daemon's next read of etcd has failed.
+    const { stdout, exitCode } = await waitFor('the isolation of n2', DEADLINE_MS, async (seen) => {
+      const result = await ctl('doctor');
+      seen(result.stdout);
+      return result.stdout.includes('ERROR failover.isolated on n2') && result;
+    });
     expect(exitCode).toBe(1);
-    expect(stdout).toContain('ERROR etcd.unreachable on n2');
     expect(stdout).toContain("etcd's size and alarms are unknown");
   },
   TEST_MS,
