@@ -22,18 +22,17 @@ async function inspect(cluster: Cluster): Promise<OwnEtcdFacts> {
   const addresses = [
     ...new Set([machine.address, ...machine.peers, ...entries.map(({ address }) => address)]),
   ];
-  const statuses = addresses.map((one) =>
-    cluster.etcd.status(cluster.etcdUrl(one)).catch(() => null),
-  );
-  const running = Promise.all(statuses).then((all) => addresses.filter((_one, at) => all[at]));
-  const comparing = compareTwice(cluster, addresses, running);
+  const asking = Promise.all(addresses.map((one) => askStatus(machine, one)));
+  const running = asking.then((all) => addresses.filter((_one, at) => all[at]?.known));
+  const [samples, services] = await Promise.all([
+    compareTwice(cluster, addresses, running),
+    asking,
+  ]);
+  const different = differing(samples);
   const machines = addresses.map(async (address, index) => {
-    const [{ compared, differing }, service, etcd] = await Promise.all([
-      comparing,
-      askStatus(machine, address),
-      statuses[index],
-    ]);
-    const told = service.known
+    const service = services[index];
+    const sample = samples.find((one) => one.address === address);
+    const told = service?.known
       ? service.value
       : { etcdFault: null, problems: ['it does not answer'] };
     const local = address === machine.address;
@@ -41,38 +40,27 @@ async function inspect(cluster: Cluster): Promise<OwnEtcdFacts> {
       name: [machine, ...entries].find((one) => one.address === address)?.name ?? address,
       voter: (snapshot?.voters ?? knownVoters(machine)).includes(address),
       learner: snapshot?.members.some((one) => one.address === address && one.learner) ?? false,
-      compared: compared.includes(address),
+      compared: sample !== undefined,
       fault: local ? await describeFault(machine.layout) : (told.etcdFault ?? null),
-      differs: differing.includes(address),
-      unsafeVersion: etcd && revokesLiveLeases(etcd.version) ? etcd.version : null,
+      differs: different.includes(address),
+      unsafeVersion: sample && revokesLiveLeases(sample.version) ? sample.version : null,
       problems: told.problems,
     };
   });
   return { quorum: snapshot !== null, machines: await Promise.all(machines) };
 }
 
-interface Comparison {
-  readonly compared: readonly string[];
-  readonly differing: readonly string[];
-}
-
 /**
- * Compares the members again if they differ, because one comparison can overlap a change of membership. It also does if a
- * running member was too slow, as it can be while the daemons collect their diagnostics.
+ * Samples the members again if they differ, because one comparison can overlap a change of membership. It also does if the
+ * member of a running machine was too slow, as even its first connection can be while the daemons collect their diagnostics.
  */
 async function compareTwice(
   cluster: Cluster,
   addresses: readonly string[],
   running: Promise<readonly string[]>,
-): Promise<Comparison> {
-  const compare = async (): Promise<Comparison> => {
-    const all = await sampleMembers(cluster, addresses);
-    return {
-      compared: all.map(({ address }) => address),
-      differing: differing(all),
-    };
-  };
-  const first = await compare();
-  const isComplete = (await running).every((address) => first.compared.includes(address));
-  return isComplete && first.differing.length === 0 ? first : await compare();
+): ReturnType<typeof sampleMembers> {
+  const first = await sampleMembers(cluster, addresses);
+  const isComplete = (await running).every((one) => first.some(({ address }) => address === one));
+  const agree = differing(first).length === 0;
+  return isComplete && agree ? first : await sampleMembers(cluster, addresses);
 }
