@@ -63,6 +63,10 @@ const CONSEQUENCES: Readonly<Record<string, Follows>> = {
   'etcd.no-quorum': (_facts, _cause, { id, subject }) =>
     id === 'etcd.voter-down' || (id === 'etcd.unreachable' && subject !== undefined),
   'failover.degraded-standby': followsFromDegradation,
+  // A session that waits for the disk keeps its locks, and cannot be ended.
+  'failover.disk-hangs': (_facts, { member }, finding) =>
+    finding.id === LOCK_QUEUE ||
+    (finding.id === 'failover.member-down' && finding.member === member),
   'failover.commits-wait': (_facts, { member }, finding) =>
     finding.id === 'failover.replay-paused' && finding.member === member,
   // Node.js names no path when a write fails.

@@ -83,6 +83,7 @@ export class LocalReport {
       ...(disks && {
         resources: { disks, reserve, limits, lockQueues, noConnection, failedLogin },
       }),
+      ...(snapshot.diskHangs && { diskHangs: true }),
       ...activity(),
     };
     return { ...patroniBody({ ...snapshot, postgres }), monitor };

@@ -88,6 +88,8 @@ const bodySchema = () =>
         resources: resources().optional().catch(undefined),
         /** Why there are no statistics. */
         problem: z.string().nullable(),
+        /** Only the leader reports this. A standby publishes it as an obstacle to its promotion. */
+        diskHangs: z.boolean().optional(),
         job: jobProgress().nullable(),
         decisions: z.array(decisionSummary()),
         actions: z.array(action()).optional().catch(undefined),

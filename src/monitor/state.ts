@@ -233,6 +233,7 @@ function* memberProblems(collected: Collected, member: MemberStatus): Generator<
   // The cluster does not rely on a drained standby, and its machine is expected to go down.
   if (member.drained) yield ['note', `${name} is drained`];
   if (member.drained && name !== collected.snapshot.cluster?.leader?.name) return;
+  if (report?.diskHangs) yield ['failover.disk-hangs', `the data disk of the leader ${name} hangs`];
   const wait = whyCommitsWait(collected, member);
   if (wait !== null) yield ['failover.commits-wait', `${name}: ${wait}`];
   const obstacle = key?.tenure?.promotionObstacle;

@@ -36,6 +36,7 @@ export type FaultId =
   | 'failover.api-unreachable'
   | 'failover.no-member-key'
   | 'failover.not-promotable'
+  | 'failover.disk-hangs'
   | 'failover.degraded-primary'
   | 'failover.degraded-standby'
   | 'failover.fault-follows-role'

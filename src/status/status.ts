@@ -12,6 +12,7 @@ import { hadCrashLoop } from '../core/leader/crashes.ts';
 import { degradationReport } from '../core/leader/degradations.ts';
 import { degradationToLeaveFor } from '../core/leader/degraded-primary.ts';
 import { mayTakeWrites } from '../core/leader/pending-promotion.ts';
+import { isLeaderDiskHung } from '../core/leader/stalled-disks.ts';
 import {
   type LastServerAnswer,
   lateAnswer,
@@ -83,6 +84,8 @@ export interface Snapshot {
   readonly walEnd?: PeerReport['walEnd'];
   /** This standby is behind and gets no WAL. */
   readonly stuck?: boolean;
+  /** This leader's data disk has hung for `hang_timeout`. */
+  readonly diskHangs?: boolean;
   /** This standby is beyond `tenure.maximum_lag_on_reads`. */
   readonly lagsForReads?: boolean;
   /** It has been for so long that its sessions must end. */
@@ -462,6 +465,10 @@ export class Status implements StatusSource {
       walUnverifiedMs: wal.walUnverifiedMs,
       walEnd: wal.walEnd,
       stuck: memory?.streamAttempts?.stuck !== undefined && memory.notStreamingSince !== null,
+      diskHangs:
+        postgres !== null &&
+        memory !== null &&
+        isLeaderDiskHung({ postgres, memory, lease, settings, now }),
       lagsForReads: reads.lagsForReads,
       overdueForReads: reads.overdueForReads,
       timedOutAt: this.#timedOutAt,

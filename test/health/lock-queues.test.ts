@@ -54,6 +54,14 @@ it.each<[string, Changes['primary'], string[]]>([
   expect(examine(factsWith({ primary })).findings.map(({ id }) => id)).toEqual(ids);
 });
 
+it('does not advise ending a session that holds its locks because the disk hangs', () => {
+  const facts = factsWith({ primary: { resources: { lockQueues: known([QUEUE]) } } });
+  if (!facts.status.known) throw new Error('the status is unknown');
+  const faults = [{ id: 'failover.disk-hangs', member: 'n1', text: 'its disk hangs' }];
+  const { findings } = examine({ ...facts, status: known({ ...facts.status.value, faults }) });
+  expect(findings.map(({ id }) => id)).toEqual(['failover.disk-hangs']);
+});
+
 it('does not pass while the locks cannot be read', () => {
   const { passed } = examine(factsWith({ primary: { resources: { lockQueues: UNKNOWN } } }));
   expect(passed).not.toContain('transactions');

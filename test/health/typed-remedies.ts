@@ -59,7 +59,7 @@ export const ADVICE: readonly string[] = ids(`
   data.not-scanned data.repaired
   disk.ephemeral  disk.inodes etcd.data-lost etcd.no-quorum etcd.slow etcd.slow-disk etcd.unreachable etcd.version
   failover.degraded-primary failover.degraded-standby failover.fault-follows-role failover.flapping-link failover.isolated failover.single-copy
-  failover.api-unreachable disk.temporary
+  failover.api-unreachable failover.disk-hangs disk.temporary
   failover.cluster-unreadable failover.commits-wait failover.lagging failover.no-access failover.no-daemon
   failover.no-leader failover.no-member-key failover.no-primary failover.no-remote-stream
   failover.no-synchronous-standby failover.no-takeover failover.not-demoted failover.not-promotable

@@ -75,7 +75,7 @@ const EFFECTS: Readonly<Record<FaultKind, Effect>> = {
     threatens: 'any',
     begin: script('fsfreeze --freeze /var/lib'),
     end: script('fsfreeze --unfreeze /var/lib'),
-    notice: unavailable,
+    notice: (victim) => `${unavailable(victim)}|disk-hangs ${victim}`,
   },
   'lossy-link': {
     threatens: 'any',

@@ -7,15 +7,21 @@ import { diskPendingMs, hungAfterMs, hungMs, pendingDiskText } from '../memory/u
 import type { Decision, Member, Observation } from '../model/model.ts';
 import { decision, type Situation } from '../situation.ts';
 
+type Local = Pick<Observation, 'postgres' | 'lease' | 'settings' | 'now'>;
+
 /** The leader then asks the standbys about their disks. Their member keys do not suffice: etcd may have stalled too. */
-export function isLeaderDiskStalled({
-  postgres,
-  lease,
-  settings,
-  now,
-}: Pick<Observation, 'postgres' | 'lease' | 'settings' | 'now'>): boolean {
+export function isLeaderDiskStalled({ postgres, lease, settings, now }: Local): boolean {
   if (!lease.holdsLeaderKey || postgres.postmaster.kind !== 'alive') return false;
   return diskPendingMs(postgres, now) >= hungAfterMs(settings) / 2;
+}
+
+/** The stall has lasted for `hang_timeout`, in which PostgreSQL has flushed no WAL or given no answer. */
+export function isLeaderDiskHung(local: Local & Pick<Observation, 'memory'>): boolean {
+  const { memory, settings, now } = local;
+  return (
+    isLeaderDiskStalled(local) &&
+    [memory.silence, memory.diskSilence].some((one) => hungMs(one, now, settings) !== null)
+  );
 }
 
 export function isStalledWithoutSuccessor(observation: Observation): boolean {
@@ -39,10 +45,8 @@ export function awaitsDisk(observation: Observation): boolean {
 }
 
 export function diskStalled({ observation, ours }: Situation): Decision | null {
-  const { memory, settings, postgres, now } = observation;
-  const hangs = [memory.silence, memory.diskSilence].some(
-    (one) => hungMs(one, now, settings) !== null,
-  );
+  const { settings, postgres, now } = observation;
+  const hangs = isLeaderDiskHung(observation);
   if (!ours || settings.paused || !hangs || !isStalledWithoutSuccessor(observation)) return null;
   return decision(
     observation,

@@ -34,6 +34,7 @@ export const FAILOVER_FINDINGS: FindingKinds = {
   'failover.cluster-unreadable': { cluster: true },
   'failover.commits-wait': { needs: 'primary', stopsWrites: 'wait' },
   'failover.degraded-standby': { passes: 'always', causedBy: 'server-away', hasGaps: true },
+  'failover.disk-hangs': { stopsWrites: 'wait', endangersFailover: false },
   'failover.drained': { causedBy: 'machine-away' },
   'failover.fault-follows-role': { needs: 'primary', endangersFailover: false },
   'failover.flapping-link': {},

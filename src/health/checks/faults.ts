@@ -54,6 +54,13 @@ const FAULTS: Readonly<Record<FaultId, Description>> = {
     impact: NO_CANDIDATE,
     coveredBy: 'failover.logins-fail',
   },
+  'failover.disk-hangs': {
+    severity: 'error',
+    impact:
+      'Commits do not return. PostgreSQL is left running until a standby with a working disk can take over, and for as long as the cluster is paused.',
+    advice:
+      "Check the storage and the kernel's log of that machine, and whether a snapshot has left its file system frozen or the machine is overloaded.",
+  },
   'failover.degraded-primary': {
     severity: 'error',
     impact:

@@ -15,6 +15,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { doctorOn } from '../../health/doctor-on.ts';
 import {
   Cluster,
   Lab,
@@ -52,6 +53,21 @@ function signal(node: Node, whom: 'postmaster' | 'all'): void {
   process.kill(postmaster.pid, 'SIGSTOP');
   if (whom === 'postmaster') return;
   signalAll(node.postgresProcesses(), 'SIGSTOP');
+}
+
+/** Opening a FIFO waits for ever, as on a disk that hangs. PostgreSQL itself does not open this one. */
+function hangDisk(node: Node): () => void {
+  const version = join(node.dataDir, 'PG_VERSION');
+  const [kept, hung] = [`${version}.kept`, `${version}.hung`];
+  execFileSync('mkfifo', [hung]);
+  renameSync(version, kept);
+  renameSync(hung, version);
+  return () => {
+    renameSync(version, hung);
+    renameSync(kept, version);
+    closeSync(openSync(hung, constants.O_WRONLY | constants.O_NONBLOCK));
+    rmSync(hung);
+  };
 }
 
 describe('a primary that hangs', () => {
@@ -93,20 +109,31 @@ describe('a primary that hangs', () => {
 
   it('D67: with its disk, while it answers from memory', async () => {
     const old = await replaceable();
-    const version = join(old.dataDir, 'PG_VERSION');
-    const [kept, hung] = [`${version}.kept`, `${version}.hung`];
-    // What opens a FIFO waits for ever, as on a disk that hangs; PostgreSQL itself does not open this one.
-    execFileSync('mkfifo', [hung]);
-    renameSync(version, kept);
-    renameSync(hung, version);
+    const resume = hangDisk(old);
     await cluster.waitForPrimary({ not: old.name, deadlineMs: DEADLINE_MS });
     expect(readFileSync(old.log, 'utf8')).toMatch(/the data disk hangs: .* for \d+ s/);
     await waitFor('its end', DEADLINE_MS, () => old.postgresProcesses().length === 0);
-    renameSync(version, hung);
-    renameSync(kept, version);
-    closeSync(openSync(hung, constants.O_WRONLY | constants.O_NONBLOCK));
-    rmSync(hung);
+    resume();
     await cluster.healthy(DEADLINE_MS);
+  }, 300_000);
+
+  it('with its disk, while its role cannot move, is reported until the disk works', async () => {
+    const primary = await replaceable();
+    const standby = cluster.others(primary.name)[0] as Node;
+    const pause = (value: boolean) =>
+      standby.rest('/config', { method: 'PATCH', body: { pause: value }, deadlineMs: DEADLINE_MS });
+    const reported = async () =>
+      (await doctorOn(standby)).findings.find(({ id }) => id === 'failover.disk-hangs');
+    await pause(true);
+    await waitFor('the pause', DEADLINE_MS, () =>
+      readFileSync(primary.log, 'utf8').includes('[paused.keep]'),
+    );
+    const resume = hangDisk(primary);
+    const finding = await waitFor('the finding', DEADLINE_MS, reported).finally(resume);
+    expect(finding).toMatchObject({ severity: 'error', member: primary.name });
+    await waitFor('its end', DEADLINE_MS, async () => (await reported()) === undefined);
+    await pause(false);
+    expect((await cluster.healthy(DEADLINE_MS)).name).toBe(primary.name);
   }, 300_000);
 
   it('whose data directory is taken away is ended before another leads, and copies it again', async () => {
