@@ -11,6 +11,7 @@ import type { Status } from '../status/status.ts';
 import { LeaseGone } from '../store/keyvalue.ts';
 import type { Store } from '../store/store.ts';
 import type { Failsafe } from './failsafe/failsafe.ts';
+import type { MemberUrls } from './failsafe/list.ts';
 import type { LeaseKeeper } from './lease/renewal.ts';
 
 export interface PublishOptions {
@@ -31,6 +32,9 @@ export class Publisher {
     readonly at: number;
   } | null = null;
   #statusAt: number | null = null;
+  #leaseId: string | null = null;
+  /** When this daemon's lease last replaced an earlier one. */
+  #leaseReplacedAt = Number.NEGATIVE_INFINITY;
 
   constructor(options: PublishOptions) {
     this.#options = options;
@@ -51,6 +55,8 @@ export class Publisher {
     const { store, lease, status, name, clock } = this.#options;
     const { leaseId } = lease.facts();
     if (leaseId === null) return;
+    if (this.#leaseId !== null && this.#leaseId !== leaseId) this.#leaseReplacedAt = clock.now();
+    this.#leaseId = leaseId;
     const archive = status.postgres?.archive;
     const record = { ...status.record(checkpointDone(status)), ...(archive && { archive }) };
     const written = this.#written;
@@ -121,7 +127,7 @@ export class Publisher {
     if (failsafe.asks) return;
     const { sql } = observation.postgres;
     if (!sql.known || (sql.value.inRecovery && !observation.settings.standbyCluster)) return;
-    const list = this.#failsafeList(observation.cluster.value);
+    const list = this.#failsafeList(observation.cluster.value, observation.settings.ttlMs);
     failsafe.list.writing(list);
     if (await store.writeFailsafe(leadership, list)) failsafe.list.wrote(list);
   }
@@ -141,10 +147,17 @@ export class Publisher {
     await store.writeUnconfirmed(leadership, own);
   }
 
-  /** Every member that could be elected while this leader is cut off from etcd. */
-  #failsafeList({ members }: ClusterView): Readonly<Record<string, string>> {
-    const { name, status } = this.#options;
-    const urls = new Map([[name, status.record(true).apiUrl ?? '']]);
+  /**
+   * Every member that could be elected while this leader is cut off from etcd.
+   *
+   * An outage of etcd that has ended this member's lease has probably ended the others' too, so a missing key proves
+   * nothing for one ttl (rule S4). If the leader listed only itself and were then lost, no member could succeed it.
+   */
+  #failsafeList({ members, failsafe }: ClusterView, ttlMs: number): MemberUrls {
+    const { name, status, clock } = this.#options;
+    const keysMayReturn = clock.now() - this.#leaseReplacedAt < ttlMs;
+    const urls = new Map(keysMayReturn ? Object.entries(failsafe ?? {}) : []);
+    urls.set(name, status.record(true).apiUrl ?? '');
     for (const member of members) if (member.apiUrl !== null) urls.set(member.name, member.apiUrl);
     return Object.fromEntries([...urls].sort(([one], [other]) => (one < other ? -1 : 1)));
   }

@@ -36,6 +36,33 @@ it('adds no member to /failsafe during failsafe rounds', async () => {
   expect(await written(true)).toEqual([]);
 });
 
+it('keeps members in /failsafe for one ttl after an outage of etcd has ended all leases', async () => {
+  let [now, leaseId] = [0, 'first'];
+  const writeFailsafe = vi.fn();
+  const publisher = new Publisher({
+    name: 'n1',
+    clock: { now: () => now },
+    lease: { leadership: {}, facts: () => ({ leaseId }) },
+    status: { record: () => ({ apiUrl: 'n1' }) },
+    failsafe: { list: { writing: vi.fn() } },
+    store: { writeMember: vi.fn(), writeStatus: vi.fn(), writeFailsafe },
+  } as unknown as PublishOptions);
+  const settings = given.settings({ failsafeMode: true });
+  const failsafe = { n1: 'n1', n2: 'n2', n3: 'n3' };
+  const listedWithoutKeys = async (): Promise<string[]> => {
+    const cluster = given.known(given.cluster({ members: [], failsafe }));
+    await publisher.publish(given.leader({ settings, cluster }));
+    return Object.keys(writeFailsafe.mock.lastCall?.[1]);
+  };
+  expect(await listedWithoutKeys()).toEqual(['n1']);
+  leaseId = 'second';
+  expect(await listedWithoutKeys()).toEqual(['n1', 'n2', 'n3']);
+  now += settings.ttlMs - 1;
+  expect(await listedWithoutKeys()).toEqual(['n1', 'n2', 'n3']);
+  now += 1;
+  expect(await listedWithoutKeys()).toEqual(['n1']);
+});
+
 it.each([
   ['as it was written: never', 'lease-n2', given.cluster().initialize, [1, 1]],
   ['on the lease of a backup: after the tick', 'former', given.cluster().initialize, [1, 2]],
