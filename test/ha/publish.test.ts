@@ -43,7 +43,7 @@ it('keeps members in /failsafe for one ttl after an outage of etcd has ended all
     name: 'n1',
     clock: { now: () => now },
     lease: { leadership: {}, facts: () => ({ leaseId }) },
-    status: { record: () => ({ apiUrl: 'n1' }) },
+    status: { postgres: null, record: () => ({ apiUrl: 'n1' }) },
     failsafe: { list: { writing: vi.fn() } },
     store: { writeMember: vi.fn(), writeStatus: vi.fn(), writeFailsafe },
   } as unknown as PublishOptions);
