@@ -76,6 +76,13 @@ describe(
         "SELECT pg_create_logical_replication_slot('outgoing', 'pgoutput', failover => true)",
       );
       await outside.query(`${subscribe('outgoing', port)} WITH (create_slot = false)`);
+      // The daemon disconnects the consumer to make its slot a failover slot, and pg_recvlogical returns after 5 s.
+      const converted =
+        "SELECT failover, active FROM pg_replication_slots WHERE slot_name = 'feed'";
+      await until('the consumer of the failover slot', async () => {
+        const [slot] = await primary.query(converted);
+        return slot?.failover && slot.active;
+      });
     }, 400_000);
     beforeEach(() => tellOnFailure(cluster.nodes));
     afterAll(async () => {
