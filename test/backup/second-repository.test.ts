@@ -34,9 +34,9 @@ it('gives each repository its own place, secrets and retention', async () => {
     repositoriesOf(config).map((one) => PgBackRest.open(one, folder())),
   );
   const [first, second] = tools.map((tool) => readFileSync(tool.file, 'utf8'));
-  expect(first).toMatch(/^(?!.*(gcs|repo2)).*cipher-pass=first words.*path=\/a.*full=4/s);
+  expect(first).toMatch(/^(?!.*\b(gcs|repo2)\b).*cipher-pass=first words.*path=\/a.*full=4/s);
   expect(second).toMatch(
-    /^(?!.*(s3|cipher|repo2)).*process-max=3.*bucket=two.*key=second key.*path=\/b.*full=9/s,
+    /^(?!.*\b(s3|cipher|repo2)\b).*process-max=3.*bucket=two.*key=second key.*path=\/b.*full=9/s,
   );
   expect(tools[1]?.mask('repo1-gcs-key second key in /repo1-x')).toBe(
     'repo2-gcs-key *** in /repo1-x',
