@@ -449,12 +449,14 @@ it(
   async () => {
     await n1.killEverything();
     const down = ['failover.member-down n1', 'failover.no-candidate', 'failover.single-copy'];
+    // One write can grow the database by several times its value, and must not raise the alarm yet.
     await waitFor('etcd to be nearly full', DEADLINE_MS, async () => {
-      await cluster.etcd.etcdctl(['put', '/filler'], undefined, 'x'.repeat(200_000));
+      await cluster.etcd.etcdctl(['put', '/filler'], undefined, 'x'.repeat(50_000));
       const status = await cluster.etcd.etcdctl(['endpoint', 'status', '-w', 'json']);
       return JSON.parse(status)[0].Status.dbSize > 0.8 * QUOTA_BYTES;
     });
     await repairs(['etcd.quota']);
+    expect(await cluster.etcd.etcdctl(['alarm', 'list'])).not.toContain('NOSPACE');
     await waitFor('etcd to be full', DEADLINE_MS, () =>
       cluster.etcd.etcdctl(['put', '/filler'], undefined, 'x'.repeat(300_000)).then(
         () => false,
