@@ -119,9 +119,13 @@ const importDatabase: Perform = async (scene, operator, on) => {
   await checkCluster(scene, operator);
   const digest = `\\c legacy\nSELECT md5(string_agg(items::text, ',' ORDER BY id)) FROM items`;
   await psql(scene.outside, 'ALTER DATABASE legacy ALLOW_CONNECTIONS true');
-  await expectEverywhere(scene, digest, await psql(scene.outside, digest));
   const slots = await psql(scene.outside, 'SELECT slot_name FROM pg_replication_slots');
   if (slots !== '') scene.report.violation(`the import left the slot ${slots} in its source`);
+  // After a kill past the cut-over, no cleanup could reach the publication while the source was closed.
+  await operator.ctl(`${args} --cleanup`);
+  const left = await psql(scene.outside, '\\c legacy\nSELECT pubname FROM pg_publication');
+  if (left !== '') scene.report.violation(`the cleanup left the publication ${left} in the source`);
+  await expectEverywhere(scene, digest, await psql(scene.outside, digest));
   await scene.sql('DROP DATABASE legacy WITH (FORCE)');
 };
 

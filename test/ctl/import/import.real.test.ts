@@ -496,6 +496,30 @@ describe('by logical replication', () => {
     },
   );
 
+  it('keeps the copy after a kill past the cut-over, and cleans the source once it is open', async () => {
+    await smallSource('late');
+    await onSource(
+      'late',
+      `CREATE FUNCTION stall() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(600); END';
+      CREATE EVENT TRIGGER stall ON ddl_command_start WHEN TAG IN ('DROP PUBLICATION') EXECUTE FUNCTION stall();
+      ALTER EVENT TRIGGER stall ENABLE ALWAYS`,
+    );
+    const running = await replicating('late');
+    running.child.stdin.write('cutover\n');
+    await running.prints('Cut-over complete');
+    running.child.kill('SIGKILL');
+    await running.child;
+    await start([url('late'), '--cleanup']).exits(0);
+    await expect(onSource('late', 'SELECT')).rejects.toThrow('not currently accepting connections');
+
+    await onSource('postgres', 'ALTER DATABASE late ALLOW_CONNECTIONS true');
+    await onSource('late', 'DROP EVENT TRIGGER stall');
+    expect(await onSource('late', 'TABLE pg_publication')).toHaveLength(1);
+    await start([url('late'), '--cleanup']).exits(0);
+    expect(await onSource('late', 'TABLE pg_publication')).toEqual([]);
+    expect(await onTarget('late', 'TABLE t')).toEqual([{ id: 1, v: 'a' }]);
+  });
+
   it('undoes itself when the leader changes, and can be run again', async () => {
     await smallSource('moved');
     const running = await replicating('moved');
