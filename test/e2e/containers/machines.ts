@@ -31,9 +31,13 @@ mount -o loop,nobarrier /disk.img /var/lib`;
 const LOOP_DEVICES = ['--device-cgroup-rule=b 7:* rmw', '--device-cgroup-rule=c 10:237 rmw'];
 /** A process that waits for a frozen file system cannot be killed. */
 const THAW = '[ ! -e /disk.img ] || fsfreeze --unfreeze /var/lib 2> /dev/null || true';
-/** Runs the program in `$1` on the machine's own disk. The processes stop first, so that none sees an I/O error. */
+/**
+ * Runs the program in `$1` on the machine's own disk. The processes stop first, so that none sees an I/O error. That also
+ * stops the runc of a `docker exec` that is just starting, and the engine answers nothing for the container until it ends.
+ */
 const DROP_UNSYNCED = `if [ -e /disk.img ]; then
   kill -STOP -1
+  pkill -KILL '^runc:' || [ $? = 1 ]
   perl -e "$1" /disk.img /var/lib
 fi`;
 
